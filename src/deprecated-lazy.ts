@@ -1,6 +1,5 @@
 /** Deprecated functions whose modules load on first use. Together they are a third of what the package root would otherwise load. */
-import { createRequire } from 'node:module';
-import { extname } from 'node:path';
+import { requiredOnUse } from './required-on-use.ts';
 import type * as Backup from './operations/backup/backup.ts';
 import type * as Restore from './operations/backup/restore.ts';
 import type * as Doctor from './operations/repo/doctor.ts';
@@ -48,18 +47,3 @@ export const forgetRuns: typeof RunMemory.forgetRuns = async (...args) =>
   (await import('./features/run/history/run-memory.ts')).forgetRuns(...args);
 export const rememberRuns: typeof RunMemory.rememberRuns = async (...args) =>
   (await import('./features/run/history/run-memory.ts')).rememberRuns(...args);
-
-/** A stand-in for a synchronous function or a class, which cannot wait for `import()`. `path` has no extension. */
-// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller states the type of what is loaded
-function requiredOnUse<T>(path: string, name: string): T {
-  type Target = () => unknown;
-  let loaded: Target | undefined;
-  const target = (): Target =>
-    (loaded ??= (createRequire(import.meta.url)(path + extname(import.meta.url)) as Record<string, Target>)[name]!);
-  // Not an arrow function, because a proxy can be constructed only if its target can.
-  return new Proxy(function () {}, {
-    apply: (_, self, args) => Reflect.apply(target(), self, args) as unknown,
-    construct: (_, args, subclass) => Reflect.construct(target(), args, subclass) as object,
-    get: (_, key) => Reflect.get(target(), key) as unknown,
-  }) as T;
-}

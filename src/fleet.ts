@@ -97,14 +97,16 @@ export type { ModelUsage } from './features/flow/usage.ts';
 export type * from './message-types.ts';
 
 // # Coding agents
-export { type CodingAgent, codingAgent } from './operations/coding/agent.ts';
+export type { CodingAgent } from './operations/coding/agent.ts';
+export { codingAgent } from './coding-agents.ts';
 export type { CodingAgentOptions } from './operations/coding/options.ts';
 export type { CodingRequest, CodingVerdict } from './operations/coding/contract.ts';
 
 // # Tickets
-export { watchFleet, type WatchOptions } from './operations/watch/watch-fleet.ts';
+export { watchFleet } from './coding-agents.ts';
+export type { WatchOptions } from './operations/watch/watch-fleet.ts';
 export type { TicketStatus } from './operations/watch/messages.ts';
-export { ForgeError } from './features/forges/errors.ts';
+export { ForgeError } from './core/ports/forge-error.ts';
 export type {
   Authored,
   Comment as ForgeComment,

@@ -36,7 +36,14 @@ export type { LedgerReport } from './features/run/types.ts';
 
 // # Goals
 export { defineGoal } from './features/run/goals/engine/goal-definition.ts';
-export type { GoalPack, Goal, GoalDefinition, GoalScene, GoalPlan, GoalPrograms } from './features/run/goals/engine/goal-types.ts';
+export type {
+  GoalPack,
+  Goal,
+  GoalDefinition,
+  GoalScene,
+  GoalPlan,
+  GoalPrograms,
+} from './features/run/goals/engine/goal-types.ts';
 export type {
   /** The types of a run's records and specifications, such as `work.TaskSpec` and `work.ProbeSpec`. */
   work,

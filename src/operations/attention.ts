@@ -74,14 +74,20 @@ export function nodeAttention(node: NodeHealth & { readonly name: string; readon
     // Halts and budgets have their own entries.
     ...problems.filter((problem) => !/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)).map((problem) => item('node', problem)),
     ...localHalts.map((halt) =>
-      item('node', `only there, ${formatHalt(halt)}`, liftCommand(halt) && `${liftCommand(halt)} --local, in the home of that node`),
+      item(
+        'node',
+        `only there, ${formatHalt(halt)}`,
+        liftCommand(halt) && `${liftCommand(halt)} --local, in the home of that node`,
+      ),
     ),
   ];
 }
 
 export function partitionAttention(fleet: string, liveNodes: number, unowned: readonly string[]): Attention[] {
   if (liveNodes === 0) return [{ kind: 'partition', subject: fleet, what: 'no node is running', next: 'skein up' }];
-  return unowned.length === 0 ? [] : [{ kind: 'partition', subject: fleet, what: `no node holds ${unowned.join(', ')}`, next: '' }];
+  return unowned.length === 0
+    ? []
+    : [{ kind: 'partition', subject: fleet, what: `no node holds ${unowned.join(', ')}`, next: '' }];
 }
 
 export function haltAttention(halt: HaltRow): Attention {
@@ -96,7 +102,14 @@ export function flowAttention({ name, status }: FlowSnapshot): readonly Attentio
   const subject = `host/flow/${name}`;
   const approvals = status.agents.flatMap(({ name: agent, awaitingApproval: count }): Attention[] =>
     count > 0
-      ? [{ kind: 'approval', subject, what: `${pluralize(count, 'message')} of ${agent} awaiting approval`, next: 'skein review' }]
+      ? [
+          {
+            kind: 'approval',
+            subject,
+            what: `${pluralize(count, 'message')} of ${agent} awaiting approval`,
+            next: 'skein review',
+          },
+        ]
       : [],
   );
   const budgets = [{ name: 'every agent', budget: status.budget }, ...status.agents].flatMap(

@@ -1,6 +1,6 @@
 /** The operating commands, as functions over a `Deployment`: a state directory, or a fleet in PostgreSQL. */
 export { parseAge } from './age.ts';
-export { type DecidedApproval, decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
+export { decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
 export { type Attention, flowAttention, type Health } from './attention.ts';
 export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
 export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
@@ -51,7 +51,7 @@ export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from
 export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
 export { removeTokens, openWatchSources } from './watch/sources.ts';
-export { WATCH_DEFAULTS, watchFleet, type WatchOptions, withinRateLimits } from './watch/watch-fleet.ts';
+export { WATCH_DEFAULTS, watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
 export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';

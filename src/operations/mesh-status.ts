@@ -10,7 +10,9 @@ import type { Location } from './location.ts';
 import { normalizeMeshTarget } from './mesh-targets.ts';
 import { connectToFleet, hasRunningFleet, type RunningFleetLink } from './running-fleet.ts';
 
-export type MeshStatus = { readonly numbered: MeshCommandReply } | { readonly fleet: string; readonly members: readonly MeshMember[] };
+export type MeshStatus =
+  | { readonly numbered: MeshCommandReply }
+  | { readonly fleet: string; readonly members: readonly MeshMember[] };
 
 export async function meshStatus(location: Location, targetName: string): Promise<MeshStatus> {
   const [place, target, { cluster = {} }] = [findProjectRoot(location.cwd), normalizeMeshTarget(targetName) ?? 'mesh', location];

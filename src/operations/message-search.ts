@@ -45,7 +45,9 @@ export async function searchEverywhere(
     problems.push(`${place} could not be searched: ${errorMessage(error)}`),
     []
   );
-  const clustered: readonly string[] = await deployments.clusterFleets().catch((error: unknown) => reportUnreadable('The cluster', error));
+  const clustered: readonly string[] = await deployments
+    .clusterFleets()
+    .catch((error: unknown) => reportUnreadable('The cluster', error));
   const local = hosts.filter(({ label }) => label.startsWith(FLOW_HOST)).map(({ label }) => label.slice(FLOW_HOST.length));
   const search = async (fleet: string): Promise<FleetHits> => {
     const deployment = clustered.includes(fleet) ? await deployments.forFleet(fleet) : deployments.directory();

@@ -72,13 +72,18 @@ async function withClient<T>(url: string, done: 'read' | 'written', use: (connec
   });
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env;
   // Servers other than AWS usually have no host name per bucket, and often no regions.
-  const customEndpoint = (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
+  const customEndpoint =
+    (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
   const client = new base.S3Client({ ...customEndpoint, requestHandler: { connectionTimeout: 10_000, socketTimeout: 120_000 } });
   try {
     return await use({ sdk: { ...base, Upload }, client, object: { Bucket, Key } });
   } catch (error) {
     if ((error as Error).name === 'PreconditionFailed') throw failure('refused', `${url} already exists`, 'choose another key');
-    throw failure('missing', `${url} cannot be ${done}: ${errorMessage(error)}`, 'check the URL and the AWS_ environment variables');
+    throw failure(
+      'missing',
+      `${url} cannot be ${done}: ${errorMessage(error)}`,
+      'check the URL and the AWS_ environment variables',
+    );
   } finally {
     client.destroy();
   }

@@ -60,7 +60,8 @@ export async function explainSubject(deployment: Deployment, subject: string, ru
   const added = await deployment
     .flows()
     .then(
-      ({ flows }) => Promise.all(flows.filter(({ status }) => status.open > 0).map(({ name }) => waitsIn(name).catch(unreadableWaits))),
+      ({ flows }) =>
+        Promise.all(flows.filter(({ status }) => status.open > 0).map(({ name }) => waitsIn(name).catch(unreadableWaits))),
       unreadableWaits,
     );
   return { ...explained, lines: [...explained.lines, ...added.flat()] };

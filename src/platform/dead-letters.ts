@@ -16,7 +16,7 @@ import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
 /** Returns the dead letters in a store, oldest first. Throws `StoreError` if the store is unreadable or encrypted. */
-export function readDeadLetters(store: string): readonly host.DeadLetter[] {
+export function readDeadLetterRecords(store: string): readonly host.DeadLetter[] {
   const letters = readStore(store, [[host.HOST_ACTOR, host.DEAD_TABLE]]).records;
   if (letters.some(({ value }) => isSealed(value)))
     throw new StoreError('failed', 'the dead letters are encrypted: only the program that opens this host has the passphrase');

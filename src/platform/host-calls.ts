@@ -22,7 +22,14 @@ import {
   StorageError,
 } from '../core/kernel/index.ts';
 import { type LocalRequest, StoreError } from '../core/ports/index.ts';
-import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type EnvelopeFields } from '../core/protocol/index.ts';
+import {
+  aContract,
+  type Contract,
+  type Envelope,
+  makeEnvelope,
+  type Refusal,
+  type EnvelopeFields,
+} from '../core/protocol/index.ts';
 
 const DATA_BYTES_MAX = 64 * 1024 * 1024; // all tasks of a large run arrive in one message
 const RETRIES_MAX = 8; // retries before a busy host's refusal becomes an error
@@ -121,7 +128,12 @@ export class HostCalls {
         throw new InvalidDataError(`a request of a handler cannot be stored: ${errorMessage(cause)}`, { cause });
       }
       const submission = { number: (this.#submissions += 1), room, requests };
-      this.#deliverWithRetries('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge), resolve, reject);
+      this.#deliverWithRetries(
+        'a request of a handler',
+        (acknowledge) => this.#host.submit(submission, acknowledge),
+        resolve,
+        reject,
+      );
     });
   }
 
@@ -143,7 +155,10 @@ export class HostCalls {
       const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
       const end = isBusy ? this.#terminalError() : null;
       if (!isBusy || end !== null || retriesLeft === 0) return reject(end ?? refusalError(what, refusal));
-      setTimeout(() => this.#deliverWithRetries(what, deliver, resolve, reject, retriesLeft - 1), RETRY_DELAY_MS * 2 ** (RETRIES_MAX - retriesLeft));
+      setTimeout(
+        () => this.#deliverWithRetries(what, deliver, resolve, reject, retriesLeft - 1),
+        RETRY_DELAY_MS * 2 ** (RETRIES_MAX - retriesLeft),
+      );
     };
     try {
       const delivered = deliver(answer);

@@ -1,40 +1,24 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
 export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.ts';
-export type { Left } from './agent-ownership.ts';
 export { type SurfaceRecords, openSurfaceRecords } from './surface-records.ts';
-export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
+export { CannotStart, type HostOptions, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { displayName, hostAddress, hostId, storedName } from './host-address.ts';
-export {
-  endFollowing,
-  followHalts,
-  type FollowRequest,
-  isFollowing,
-  serveLeases,
-  haltAnswers,
-  openHalts,
-  openNatsLeases,
-} from './halt/leases.ts';
+export { endFollowing, followHalts, isFollowing, serveLeases, haltAnswers, openHalts, openNatsLeases } from './halt/leases.ts';
 export type { NatsLeases } from './halt/nats-leases.ts';
 export {
   activatePolicy,
   type ActivationReport,
-  compareWithEngine,
   COVERAGE_MIN,
   findDecidedCase,
   explainCases,
   type PolicyExplanation,
   loadPolicy,
-  type LoadedPolicy,
-  openGate,
   policyFiles,
   policyState,
   activeReviewers,
-  type PolicyState,
   rollbackPolicy,
   shadowPolicy,
-  type ShadowReport,
   testPolicy,
-  type TestReport,
   openActiveGate,
   activePolicyReference,
 } from './policy/policy.ts';
@@ -44,7 +28,7 @@ export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
 export { mergeAllowances, NO_ALLOWANCES, raisedLimits, defaultAllowances } from './default-limits.ts';
-export { readDeadLetters, retryOrDropLetter } from './dead-letters.ts';
+export { readDeadLetterRecords, retryOrDropLetter } from './dead-letters.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
 export { failure, ProblemError, refuse, unwrap } from './problem.ts';
@@ -67,7 +51,15 @@ export { guarded, warn } from './callbacks.ts';
 export { withoutNulls } from './host-options.ts';
 export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
 export { type RecordedDecision, readDecisions, decisionsAmong } from './host-decisions.ts';
-export { type OrderRecord, changeOperators, onBehalfOf, resumeHalt, toHaltRow, findFreezes, buildOperatorsReport } from './halt/orders.ts';
+export {
+  type OrderRecord,
+  changeOperators,
+  onBehalfOf,
+  resumeHalt,
+  toHaltRow,
+  findFreezes,
+  buildOperatorsReport,
+} from './halt/orders.ts';
 export { CLUSTER_NODE } from './halt/automatic-halts.ts';
 export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
 export { startTraceExport } from './tracing/export.ts';
@@ -75,10 +67,8 @@ export type {
   Gather,
   GatherAmount,
   GatherAnswer,
-  GatherFailure,
   GatherOptions,
   GatherOutcome,
-  GatherReply,
   GatherRequest,
   GatherResult,
   GatherSource,

@@ -6,7 +6,7 @@ import * as skein from '../../src/index.ts';
 
 /** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
 const LIMITS = {
-  'skein/fleet': [520, 20, ['fleet', 'flow', 'forges', 'memory', 'mesh']],
+  'skein/fleet': [520, 20, ['fleet', 'flow', 'memory', 'mesh']],
   'skein/memory': [550, 10, ['memory']],
   'skein/mesh': [270, 20, ['fleet', 'flow', 'mesh']],
   'skein/runs': [230, 10, ['run']],
@@ -35,6 +35,7 @@ it.for(Object.entries(LIMITS))(
     expect(own.length).toBeLessThanOrEqual(ownMax);
     expect(loaded.length - own.length).toBeLessThanOrEqual(dependenciesMax);
     expect(features).toEqual(expect.arrayContaining(own.flatMap((path) => /^features\/(\w+)/.exec(path)?.[1] ?? [])));
+    if (name === 'skein/fleet') expect(own.filter((path) => path.startsWith('operations/'))).toEqual([]);
     expect(checks).toEqual([true, false]);
   },
 );

@@ -43,7 +43,9 @@ it('is named as such by replay, which does not suggest that it was changed', asy
 
 it('is forked in the middle of a sitting, with nothing but what its ledger proves', async ({ annotate }) => {
   await annotate('resumes the fork');
-  const checking = readRunLogs(`${top}/.skein/runs/1/store.db`).entries.find((entry) => parseEntryBody(entry)['key'] === 'check/b')!;
+  const checking = readRunLogs(`${top}/.skein/runs/1/store.db`).entries.find(
+    (entry) => parseEntryBody(entry)['key'] === 'check/b',
+  )!;
   const { run } = value(await fleet.fork('1', checking.index));
   const [a, b] = value(await fleet.read(run)).view.tasks;
   expect(a).toMatchObject({ state: 'landed', commit: git(top, 'rev-parse', 'skein/1^'), verdicts: [{ status: 'green' }] });

@@ -226,6 +226,12 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'closes the cycle src/platform/a.ts, src/platform/b.ts',
   ],
   [
+    'cycles',
+    'two files import each other, one of them only types',
+    { 'src/platform/a.ts': "import type { B } from './b.ts';", 'src/platform/b.ts': "await import('./a.ts');" },
+    'closes the cycle src/platform/a.ts, src/platform/b.ts',
+  ],
+  [
     'starts',
     'a program that starts often loads more than it needs',
     {

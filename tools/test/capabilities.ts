@@ -12,12 +12,7 @@ const PATTERNS = {
     'test/features/run/pull-requests',
     'examples/watch/**',
   ],
-  llm: [
-    '{src,test}/features/{llm,models}/**',
-    'test/{chaos,manual}/model-servers',
-    'test/real/{chat-page,kv-admission}',
-    'examples/ai-sdk/**',
-  ],
+  llm: ['{src,test}/features/{llm,models}/**', 'test/{chaos,manual}/model-servers', 'test/real/{chat-page,kv-admission}'],
   memory: [
     '{src,test}/features/memory/**',
     'test/{chaos,cluster,manual}/memory*',

@@ -13,7 +13,7 @@ export const SMOKE: readonly { readonly file: string; readonly name: string }[] 
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. `npm test -- <path>` selects them too. */
 export const SLOW: readonly string[] = [
-  'examples/{ai-sdk,support-desk}/fleet.test.ts',
+  'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
   'test/features/fleet/{addressing,calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
@@ -64,7 +64,7 @@ export const LONG: readonly string[] = [
   'examples/{trading,watch}/main.test.ts',
   'test/operations/watch{,-linear}.test.ts',
   'test/features/flow/killed.test.ts',
-  'test/features/memory/{cutting-world,verbs}.test.ts',
+  'test/features/memory/{commands,cutting-world}.test.ts',
   'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',
   'test/features/run/checks/{languages,verification}.test.ts',
   'test/features/run/kill/{crash,elsewhere,kill}.test.ts',

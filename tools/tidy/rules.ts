@@ -152,8 +152,8 @@ const cycles: Rule = {
     );
     const [findings, done]: [Finding[], Set<string>] = [[], new Set()];
     const visit = (file: RepositoryFile, path: readonly string[]): void => {
-      for (const { specifier, line, typesOnly } of file.imports) {
-        const target = specifier.startsWith('.') && !typesOnly ? code.get(resolveImport(file.path, specifier)) : undefined;
+      for (const { specifier, line } of file.imports) {
+        const target = specifier.startsWith('.') ? code.get(resolveImport(file.path, specifier)) : undefined;
         if (target === undefined || done.has(target.path)) continue;
         const start = path.indexOf(target.path);
         if (start < 0) visit(target, [...path, target.path]);

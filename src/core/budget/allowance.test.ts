@@ -11,13 +11,20 @@ describe('before the next attempt', () => {
     const own = run(used, { agents: [{ name: 'claude', cost: 2_000_000 }] });
     expect(findExhaustedLimit(own, 'claude')).toMatchObject({ scope: 'agent', who: 'claude', what: 'cost', used: 3_000_000 });
     expect(findExhaustedLimit(own, 'script')).toBeNull();
-    expect(findExhaustedLimit(run(used, { all: { tokens: 1100 } }), 'script')).toMatchObject({ scope: 'run', used: 1100, max: 1100 });
+    expect(findExhaustedLimit(run(used, { all: { tokens: 1100 } }), 'script')).toMatchObject({
+      scope: 'run',
+      used: 1100,
+      max: 1100,
+    });
     expect(findExhaustedLimit(run(undefined, { all: { tokens: 1 } }), 'script')).toBeNull();
   });
 
   it('an agent has its own time from the beginning of the sitting', () => {
     const session = { ...run({}, { wallTime: 600_000, agents: [{ name: 'claude', wallTime: 90_000 }] }), deadline: 1_600_000 };
-    expect([findExhaustedTime(session, 'claude', 1_089_999), findExhaustedTime(session, 'script', 1_600_000)]).toEqual([null, null]);
+    expect([findExhaustedTime(session, 'claude', 1_089_999), findExhaustedTime(session, 'script', 1_600_000)]).toEqual([
+      null,
+      null,
+    ]);
     expect(formatExceededLimit(findExhaustedTime(session, 'claude', 1_090_000)!, '12')).toBe(
       'agent claude used 1.5 minutes, and 1.5 minutes is the limit for all of its attempts; continue with skein resume 12 --limit claude.minutes=3 --yes',
     );

@@ -87,12 +87,15 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
   const smallest = usage === 'claude-stream-json' ? CENT : 1; // its budget flag takes whole cents
   // The smallest useful budget. An agent that stops at its budget needs the cost of its cheapest attempt to finish anything. One
   // that cannot stop needs the cost of its most expensive attempt, or it might overspend.
-  const minimumBudget = price ?? (!SELF_LIMITING_FORMATS.includes(usage) ? Math.max(1, highestCost) : lowestCost === Infinity ? smallest : lowestCost);
+  const minimumBudget =
+    price ??
+    (!SELF_LIMITING_FORMATS.includes(usage) ? Math.max(1, highestCost) : lowestCost === Infinity ? smallest : lowestCost);
   let budget = price ?? each?.cost ?? null;
   for (const { scope, who, max, used, held } of limits) {
     if (max === null) continue;
     const rest = max - used - held;
-    if (rest < minimumBudget) return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'cost', used, max } };
+    if (rest < minimumBudget)
+      return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'cost', used, max } };
     if (price === null) budget = Math.min(budget ?? rest, rest, Math.max(COST_HEADROOM * highestCost, Math.floor(rest / slots)));
   }
   return { kind: 'go', budget };
@@ -154,11 +157,14 @@ export function formatExceededLimit(
 ): string {
   if (share === true)
     return `the agent on task ${who} used ${formatAmount(used, what)}, and ${formatAmount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
-  const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[scope];
+  const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[
+    scope
+  ];
   const allowed = { attempt: 'for each attempt', agent: 'for all of its attempts', run: `for ${all}` }[scope];
   const key = { attempt: 'each', agent: who, run: 'run' }[scope];
   const flag = scope === 'run' && what === 'cost' ? '--max-cost ' : `--limit ${key}.${what === 'wallTime' ? 'minutes' : what}=`;
-  const limit = what === 'cost' || what === 'wallTime' ? formatAmount(max, what) : `${abbreviate(max)}${what === 'memory' ? 'B' : ''}`;
+  const limit =
+    what === 'cost' || what === 'wallTime' ? formatAmount(max, what) : `${abbreviate(max)}${what === 'memory' ? 'B' : ''}`;
   // Raising a limit asks for confirmation, and a command that is copied from a log has no terminal to ask on.
   const raised = `${flag}${doubledLimit(max, what)}${all === 'the run' ? ' --yes' : ''}`;
   if (used < max)

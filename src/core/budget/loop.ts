@@ -73,7 +73,8 @@ export class LoopDetector {
         continue;
       }
       const streak = ++this.#streaks[period]!;
-      if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1)) found = this.#confirmLoop(at, period, streak, hash);
+      if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1))
+        found = this.#confirmLoop(at, period, streak, hash);
     }
     this.#remember(at, hash);
     this.#sample[at & (PERIOD_MAX - 1)] = key.slice(0, SAMPLE_MAX);

@@ -288,7 +288,8 @@ describe('the messages of the catalogue', () => {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.dlq.letter.v1', about: 'order' });
     for (const name of ['order', 'dlq.', '.audit', 'audit.event.a.b', 'toString']) expect(system.resolveAlias(name)).toBeNull();
     for (const { type } of contracts)
-      for (const alias of system.contractAliases(type)) expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
+      for (const alias of system.contractAliases(type))
+        expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
   });
 
   it('halt and resume are signed by whoever means them, and resuming takes an approval', () => {

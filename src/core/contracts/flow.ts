@@ -23,7 +23,12 @@ export const LookIntent: Contract<Static<typeof Look>> = builtInContract('flow.i
 });
 
 const Decide = Type.Object(
-  { agent: ShortText, edition: ShortText, to: Type.Union([Type.Literal('promoted'), Type.Literal('rolled-back')]), by: ShortText },
+  {
+    agent: ShortText,
+    edition: ShortText,
+    to: Type.Union([Type.Literal('promoted'), Type.Literal('rolled-back')]),
+    by: ShortText,
+  },
   closed,
 );
 export type Decide = Static<typeof Decide>;

@@ -38,11 +38,15 @@ export type Countersigned = Static<typeof Countersigned>;
 const Split = Type.Object({ origin: Identity, first: Note, second: Note, detail: Text }, closed);
 
 /** Meant to be sent to each witness every ten seconds. It is not durable, because the next one supersedes it. */
-export const Checkpoint: Contract<CheckpointAnnouncement> = builtInContract('ledger.event.checkpoint.v1', CheckpointAnnouncement, {
-  durability: 'ephemeral',
-  journal: 'window',
-  ttlMax: 60_000,
-});
+export const Checkpoint: Contract<CheckpointAnnouncement> = builtInContract(
+  'ledger.event.checkpoint.v1',
+  CheckpointAnnouncement,
+  {
+    durability: 'ephemeral',
+    journal: 'window',
+    ttlMax: 60_000,
+  },
+);
 export const CountersignedEvent: Contract<Countersigned> = builtInContract('ledger.event.countersigned.v1', Countersigned, {
   durability: 'ephemeral',
   journal: 'window',

@@ -147,7 +147,12 @@ const Experience = Type.Object(
   closed,
 );
 const Attend = Type.Object(
-  { instance, text: Text, /** How long to keep it. Default: ten minutes. */ keep: Type.Optional(Span), links: optionalArray(Link, 64) },
+  {
+    instance,
+    text: Text,
+    /** How long to keep it. Default: ten minutes. */ keep: Type.Optional(Span),
+    links: optionalArray(Link, 64),
+  },
   closed,
 );
 const Revise = Type.Object(
@@ -390,7 +395,10 @@ const Conflict = Type.Object(
     sides: Type.Array(Side, { minItems: 2, maxItems: 16 }),
     /** Set if a person has been asked to decide. Without an answer by `until`, all sides are kept. */
     question: nullable(
-      Type.Object({ text: Type.String({ maxLength: 2048 }), options: Type.Array(ShortText, { maxItems: 16 }), until: Time }, closed),
+      Type.Object(
+        { text: Type.String({ maxLength: 2048 }), options: Type.Array(ShortText, { maxItems: 16 }), until: Time },
+        closed,
+      ),
     ),
   },
   closed,
@@ -423,7 +431,11 @@ const Resolve = Type.Object({ conflict: Key, verdict: Verdict }, closed);
 const Resolved = Type.Object({ conflict: Key, scope: ScopeName, by: Identity, how: ShortText }, closed);
 export const ConflictEvent: Contract<Conflict> = builtInContract('memory.event.conflict.v1', Conflict, notificationTerms);
 export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract('memory.intent.resolve.v1', Resolve);
-export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract('memory.event.resolved.v1', Resolved, notificationTerms);
+export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract(
+  'memory.event.resolved.v1',
+  Resolved,
+  notificationTerms,
+);
 export type Resolved = Static<typeof Resolved>;
 
 /** An operator declares which host an agent runs on. */
@@ -478,7 +490,10 @@ const Offered = Type.Object(
   },
   closed,
 );
-const AcceptShare = Type.Object({ share: Key, from: Identity, trust: Permille, scope: Type.Optional(ScopeName), instance }, closed);
+const AcceptShare = Type.Object(
+  { share: Key, from: Identity, trust: Permille, scope: Type.Optional(ScopeName), instance },
+  closed,
+);
 export const ShareIntent: Contract<Static<typeof Share>> = builtInContract('memory.intent.share.v1', Share);
 /** Sent from the sharing agent's host to the recipient's host. */
 export const SharedEvent: Contract<Static<typeof Offered>> = builtInContract('memory.event.shared.v1', Offered, {
@@ -489,10 +504,19 @@ export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = builtInCo
   AcceptShare,
 );
 
-const Tell = Type.Object({ to: Identity, text: Text, /** The question that this answers. */ question: Type.Optional(Key) }, closed);
+const Tell = Type.Object(
+  { to: Identity, text: Text, /** The question that this answers. */ question: Type.Optional(Key) },
+  closed,
+);
 const Ask = Type.Object({ to: Identity, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) }, closed);
 const AgentMessage = Type.Object(
-  { from: Identity, to: Identity, text: Text, question: nullable(Key), /** The deadline for answering a question. */ until: nullable(Time) },
+  {
+    from: Identity,
+    to: Identity,
+    text: Text,
+    question: nullable(Key),
+    /** The deadline for answering a question. */ until: nullable(Time),
+  },
   closed,
 );
 const Broadcast = Type.Object({ federation: Key, text: Text }, closed);
@@ -615,7 +639,10 @@ const Join = Type.Object(
 );
 /** A request to join, sent from the applicant's host to the leader's host. */
 const Application = Type.Object({ federation: Key, member: Member }, closed);
-const Joined = Type.Object({ federation: Key, agent: Identity, accepted: Type.Boolean(), reason: nullable(ShortText), region: nullable(Tag) }, closed);
+const Joined = Type.Object(
+  { federation: Key, agent: Identity, accepted: Type.Boolean(), reason: nullable(ShortText), region: nullable(Tag) },
+  closed,
+);
 export type Joined = Static<typeof Joined>;
 const Leave = Type.Object({ federation: Key, agent: Type.Optional(Identity) }, closed);
 const Govern = Type.Object(
@@ -666,7 +693,11 @@ export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memor
 const Snapshot = Type.Object({ scope: ScopeName, part: Count }, closed);
 const SnapshotPart = Type.Object({ scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) }, closed);
 /** Requests one part of a snapshot. Sent by a replica that lacks operations which the others have compacted. */
-export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract('memory.intent.snapshot.v1', Snapshot, bestEffortTerms);
+export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract(
+  'memory.intent.snapshot.v1',
+  Snapshot,
+  bestEffortTerms,
+);
 export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = builtInContract(
   'memory.event.snapshot.v1',
   SnapshotPart,
@@ -686,4 +717,8 @@ const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Co
 export type Reached = Static<typeof Reached>;
 /** Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times out. */
 export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract('memory.intent.await.v1', Await, bestEffortTerms);
-export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract('memory.event.reached.v1', Reached, bestEffortTerms);
+export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract(
+  'memory.event.reached.v1',
+  Reached,
+  bestEffortTerms,
+);

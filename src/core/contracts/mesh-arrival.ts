@@ -346,7 +346,10 @@ export const PrepareIntent: Contract<Prepare> = builtInContract('mesh.intent.pre
 export const PreparedEvent: Contract<Prepared> = builtInContract('mesh.event.prepared.v1', Prepared, lightweightTerms);
 export const CommittedEvent: Contract<Committed> = builtInContract('mesh.event.committed.v1', Committed, lightweightTerms);
 export const RecountIntent: Contract<Recount> = builtInContract('mesh.intent.recount.v1', Recount, lightweightTerms);
-export const TurnIntent: Contract<Turn> = builtInContract('mesh.intent.turn.v1', Turn, { ...lightweightTerms, journal: 'window' });
+export const TurnIntent: Contract<Turn> = builtInContract('mesh.intent.turn.v1', Turn, {
+  ...lightweightTerms,
+  journal: 'window',
+});
 export const RetimeIntent: Contract<Retime> = builtInContract('mesh.intent.retime.v1', Retime, lightweightTerms);
 export const TallyEvent: Contract<Tally> = builtInContract('mesh.event.tally.v1', Tally, lightweightTerms);
 export const ResultEvent: Contract<Result> = builtInContract('mesh.event.result.v1', Result);

@@ -41,7 +41,10 @@ const Resume = Type.Object(
     /** The percentage of the scope to resume at this stage, such as 10, 50 or 100. */
     stage: Type.Integer({ minimum: 1, maximum: 100 }),
     /** The m-of-n approvals. Each role signs with its own key. */
-    approvals: Type.Array(Type.Object({ role: ShortText, signer: Identity, signature: Signature }, closed), { minItems: 1, maxItems: 16 }),
+    approvals: Type.Array(Type.Object({ role: ShortText, signer: Identity, signature: Signature }, closed), {
+      minItems: 1,
+      maxItems: 16,
+    }),
   },
   closed,
 );

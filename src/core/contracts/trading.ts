@@ -6,7 +6,21 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Symbol } from './marketdata.ts';
-import { Amount, closed, Decimal, Key, Positive, Ratio, recordSchema, Sha256, Signature, Span, Text, Time, ShortText } from './field-schemas.ts';
+import {
+  Amount,
+  closed,
+  Decimal,
+  Key,
+  Positive,
+  Ratio,
+  recordSchema,
+  Sha256,
+  Signature,
+  Span,
+  Text,
+  Time,
+  ShortText,
+} from './field-schemas.ts';
 
 const side = Type.Enum(['BUY', 'SELL']);
 /** A machine-readable reason code, such as `stale-quote` or `var-limit`. */
@@ -45,7 +59,10 @@ const Allocate = Type.Object(
     risk_score: Ratio,
     utility: Type.Optional(Decimal),
     constraints: Type.Optional(
-      Type.Object({ leverage: Type.Optional(Amount), var: Type.Optional(Amount), liquidity_tier: Type.Optional(ShortText) }, closed),
+      Type.Object(
+        { leverage: Type.Optional(Amount), var: Type.Optional(Amount), liquidity_tier: Type.Optional(ShortText) },
+        closed,
+      ),
     ),
   },
   closed,

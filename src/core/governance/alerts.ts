@@ -201,7 +201,9 @@ export class AlertWatch {
     const gone = this.#last.filter(({ metric, labels }) => !now.has(metric + labels)).map((each) => ({ ...each, value: 0 }));
     this.#last = samples;
     const changes = this.#rules.flatMap((rule) =>
-      [...samples, ...gone].filter(({ metric }) => metric === rule.metric).flatMap((sample) => this.#evaluateRule(rule, sample, now)),
+      [...samples, ...gone]
+        .filter(({ metric }) => metric === rule.metric)
+        .flatMap((sample) => this.#evaluateRule(rule, sample, now)),
     );
     this.#before = now;
     return changes;
@@ -219,7 +221,10 @@ export class AlertWatch {
     const values = [...labels.matchAll(/"([^"]*)"/g)].map(([, text]) => text).join(', ');
     const agent = values === ALL_AGENTS ? 'all agents together' : `the agent ${values}`;
     const placeholders = { value: String(measured), above: String(above), labels: values, agent };
-    const detail = rule.says.replaceAll(/\{(value|above|labels|agent)\}/g, (_, name: keyof typeof placeholders) => placeholders[name]);
+    const detail = rule.says.replaceAll(
+      /\{(value|above|labels|agent)\}/g,
+      (_, name: keyof typeof placeholders) => placeholders[name],
+    );
     const { name, severity } = rule;
     return [{ rule: name, severity, state, labels, detail, runbook: `${RUNBOOK}#${name}` }];
   }

@@ -87,7 +87,12 @@ export function verifyCapability(
 /** Whether a capability allows a request. `fields` has the decimal fields of its input, in ten-thousandths. */
 export function covers(
   capability: Capability,
-  request: { readonly action: string; readonly resource: string; readonly at: Millis; readonly fields: ReadonlyMap<string, bigint> },
+  request: {
+    readonly action: string;
+    readonly resource: string;
+    readonly at: Millis;
+    readonly fields: ReadonlyMap<string, bigint>;
+  },
 ): boolean {
   return capability.links.every(
     ({ actions, resources, limits, expires }) =>

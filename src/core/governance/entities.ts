@@ -89,7 +89,11 @@ export class EntityStore {
 
 function sameEntity(a: EntityInput, b: EntityInput): boolean {
   const parents = (each: EntityInput): string => canonicalValueKey(new SetValue(each.parents));
-  return canonicalValueKey(a.attributes) === canonicalValueKey(b.attributes) && canonicalValueKey(a.tags) === canonicalValueKey(b.tags) && parents(a) === parents(b);
+  return (
+    canonicalValueKey(a.attributes) === canonicalValueKey(b.attributes) &&
+    canonicalValueKey(a.tags) === canonicalValueKey(b.tags) &&
+    parents(a) === parents(b)
+  );
 }
 
 export type Read<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string };

@@ -134,17 +134,20 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   if (answer.errors.length > 0) return done({ verdict: 'deny', ...decisionBase, reason: 'policy-error' }, answer);
   const approvalPolicies = applicable(set, action).filter(({ id, approval }) => approval !== null && answer.reasons.includes(id));
   if (answer.reasons.length === approvalPolicies.length) {
-    const isPermitted = answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
+    const isPermitted =
+      answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
     if (!isPermitted) return done({ verdict: 'deny', ...decisionBase, reason: 'no-permit' }, { ...answer, reasons: [] });
     if (approvalPolicies.length === 0) return done({ verdict: 'allow', ...decisionBase, reason: 'own-work' }, answer);
     const why = [...new Set(approvalPolicies.map(({ approval }) => approval))].join('; ');
     return done({ verdict: 'ask', ...decisionBase, reason: 'needs-approval', why }, answer);
   }
   const violatedLimits = set.limits.filter((each) => answer.reasons.includes(each.id));
-  if (violatedLimits.length < answer.reasons.length) return done({ verdict: 'deny', ...decisionBase, reason: 'forbidden' }, answer);
+  if (violatedLimits.length < answer.reasons.length)
+    return done({ verdict: 'deny', ...decisionBase, reason: 'forbidden' }, answer);
   const trimmed = violatedLimits.every((each) => each.trims !== 'nothing') ? trim(set, action, input) : null;
   const after = trimmed === null ? null : evaluate(options, action, trimmed.input);
-  if (trimmed === null || after?.decision !== 'allow') return done({ verdict: 'deny', ...decisionBase, reason: 'over-limit' }, answer);
+  if (trimmed === null || after?.decision !== 'allow')
+    return done({ verdict: 'deny', ...decisionBase, reason: 'over-limit' }, answer);
   return {
     ...done(
       { verdict: 'trim', ...decisionBase, reason: 'over-limit', input: trimmed.input, trims: trimmed.trims },

@@ -76,7 +76,8 @@ export class HaltWatchdog {
 
   /** Returns the halt that an observation triggers, or null. `now` must never decrease. */
   observe(observation: Observed, now: Millis): AutomaticHalt | null {
-    if (observation.kind === 'asked') return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
+    if (observation.kind === 'asked')
+      return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
     return observation.kind === 'command' ? this.#command(observation, now) : this.#breach(observation, now);
   }
 

@@ -2,41 +2,12 @@
  * Governance: compiled Cedar policies and the gate that applies them, guardrail packs, capabilities, policy activation, and the
  * rules for alerts and automatic halts.
  */
-export {
-  type Alert,
-  ALERT_INTERVAL,
-  ALERT_RULES,
-  type AlertRule,
-  AlertWatch,
-  STORE_FAILING,
-  prometheusRules,
-  RUNBOOK,
-  type Sample,
-} from './alerts.ts';
-export {
-  Datetime,
-  Decimal,
-  Duration,
-  EntityRef,
-  EvaluationError,
-  IpAddress,
-  type RecordValue,
-  SetValue,
-  showValue,
-  type Value,
-} from './values.ts';
-export { type EntityInput, EntityStore, type Read, readEntities, readEntityRef, readRecord, readValue } from './entities.ts';
-export {
-  type Compiled,
-  type CompiledPolicy,
-  compilePolicies,
-  type CompileProblem,
-  type PolicyIndex,
-  type PolicySource,
-} from './compile.ts';
-export { type PolicyEvaluation, decide, type PolicyFailure, type PolicyRequest, withActions } from './decide.ts';
-export { actionEntities } from './schema.ts';
-export { type GuardrailPack, type PackLimit, packPolicies, type PackResult, readPack, reviewDue } from './guardrails.ts';
+export { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, STORE_FAILING, prometheusRules, RUNBOOK } from './alerts.ts';
+export { EntityRef } from './values.ts';
+export { EntityStore, readEntities, readEntityRef, readRecord } from './entities.ts';
+export { compilePolicies } from './compile.ts';
+export { type PolicyEvaluation, decide, type PolicyRequest, withActions } from './decide.ts';
+export { type GuardrailPack, readPack, reviewDue } from './guardrails.ts';
 export { typedRecord } from './typed-values.ts';
 export {
   entityTypeErrors,
@@ -45,7 +16,6 @@ export {
   type PolicySet,
   policySetHash,
   type PolicySetInput,
-  type PolicySetResult,
 } from './policy-set.ts';
 export {
   type ContractChange,
@@ -55,25 +25,14 @@ export {
   readContract,
   unreviewedContracts,
 } from './reviewed-contracts.ts';
+export { type Capability, type CapabilityLink, type CapabilityTerms, covers, delegate, verifyCapability } from './capability.ts';
 export {
-  type Capability,
-  type CapabilityLink,
-  type CapabilityResult,
-  type CapabilityTerms,
-  covers,
-  delegate,
-  verifyCapability,
-} from './capability.ts';
-export {
-  cedarAction,
   createGate,
   type PolicyAction,
   type PolicyDecision,
   type PolicyGate,
-  type PolicyGateOptions,
   requestEntities,
   type SelectiveGate,
-  type Trim,
 } from './gate.ts';
 export {
   type ActivationRecord,
@@ -87,5 +46,5 @@ export {
   SIGNATURES_MIN,
   validReviews,
 } from './activation.ts';
-export { type AutomaticHalt, type BreachRule, HALT_RULES, type HaltRules, HaltWatchdog } from './halt-rules.ts';
-export { type RandomRequest, randomRequests } from './random-requests.ts';
+export { HaltWatchdog } from './halt-rules.ts';
+export { randomRequests } from './random-requests.ts';

@@ -78,6 +78,8 @@ export function unreviewedContracts(
 ): readonly Contract[] {
   return used.filter((contract) => {
     const reviewed = inForce.find(({ type }) => type === contract.type);
-    return reviewed === undefined ? !isBuiltIn(contract) : reviewed.hash !== contract.hash && !isCompatibleSuccessor(contract, reviewed);
+    return reviewed === undefined
+      ? !isBuiltIn(contract)
+      : reviewed.hash !== contract.hash && !isCompatibleSuccessor(contract, reviewed);
   });
 }

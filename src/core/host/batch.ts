@@ -4,7 +4,16 @@ import type { Envelope, Refusal } from '../protocol/index.ts';
 import type { InFlight } from './in-flight.ts';
 import type { Message } from './message.ts';
 import type { Pending } from './pending.ts';
-import type { Activity, AuditEntry, Diagnosis, Draft, LedgerDraft, RecordWrite, StoreQuery, FailedAttempt } from '../ports/index.ts';
+import type {
+  Activity,
+  AuditEntry,
+  Diagnosis,
+  Draft,
+  LedgerDraft,
+  RecordWrite,
+  StoreQuery,
+  FailedAttempt,
+} from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
 const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter

@@ -97,7 +97,14 @@ export class Dedupe {
   }
 
   /** Records that the message was handled. Release the lookup once the batch is durable. */
-  take({ deed: identityKey, slot }: Lookup, ttl: Millis, result: string | null, agent: string | null, now: Millis, batch: Batch): void {
+  take(
+    { deed: identityKey, slot }: Lookup,
+    ttl: Millis,
+    result: string | null,
+    agent: string | null,
+    now: Millis,
+    batch: Batch,
+  ): void {
     slot.kept = { until: now + Math.max(ttl + SKEW, KEEP_MIN), result };
     slot.isPending = true;
     this.#write(slot.name, slot.kept, batch);

@@ -47,7 +47,8 @@ export class HeldLease {
     this.#options = options;
     this.#contender = new LeaseContender(who, ttlMs, graceMs);
     this.#unwatch = register.watch(key, (change) => {
-      if (this.#isAbandoned || change.key !== key || change.value === null || change.revision <= this.#revision || this.#busy) return;
+      if (this.#isAbandoned || change.key !== key || change.value === null || change.revision <= this.#revision || this.#busy)
+        return;
       this.#learn({ ...change, value: change.value });
       if (!this.#held) this.#step();
     });

@@ -122,7 +122,12 @@ export class HostActor {
     const tampering = witnessed === undefined ? null : letters.findTampering(letter, witnessed);
     if (tampering !== null) {
       // The letter is not written again, because the ledger would then attest its modified content.
-      batch.audit({ kind: 'input.refused', body: { letter: letter.key, ...tampering } }, nextId(), host.letterMessageId(letter), now);
+      batch.audit(
+        { kind: 'input.refused', body: { letter: letter.key, ...tampering } },
+        nextId(),
+        host.letterMessageId(letter),
+        now,
+      );
       return tampering;
     }
     const refusal = this.#redeliver(letter, from, now, batch);

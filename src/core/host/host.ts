@@ -8,7 +8,16 @@
  */
 import { assert, InvalidOptionError, errorMessage, type Millis } from '../kernel/index.ts';
 import { queryProblem } from '../ports/cold-records.ts';
-import type { AuditEntry, Commit, HaltRecord, RecordQuery, Actor, StoredRecord, StoredWrite, StoreQuery } from '../ports/index.ts';
+import type {
+  AuditEntry,
+  Commit,
+  HaltRecord,
+  RecordQuery,
+  Actor,
+  StoredRecord,
+  StoredWrite,
+  StoreQuery,
+} from '../ports/index.ts';
 import { NewerStoreError, StoreError } from '../ports/store.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import { Batch } from './batch.ts';

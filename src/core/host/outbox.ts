@@ -186,7 +186,8 @@ export class Outbox {
   actorsSendingTo(matchesPeer: (audience: string) => boolean): ReadonlySet<string> {
     if (this.#peers.size === 0) return NO_ACTORS;
     const actors = new Set<string>();
-    for (const [audience, { byRoom }] of this.#peers) if (matchesPeer(audience)) for (const actor of byRoom.keys()) actors.add(actor);
+    for (const [audience, { byRoom }] of this.#peers)
+      if (matchesPeer(audience)) for (const actor of byRoom.keys()) actors.add(actor);
     return actors;
   }
 

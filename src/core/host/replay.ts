@@ -134,7 +134,10 @@ function feed(
   else room.handle(input as ActorInput, { now: at, random, nextId, host, incarnation, causation }, effects);
 }
 
-function* actorRecords(records: NonNullable<JournaledIncarnation['records']>, { name, coldTables }: Actor): Iterable<StoredRecord> {
+function* actorRecords(
+  records: NonNullable<JournaledIncarnation['records']>,
+  { name, coldTables }: Actor,
+): Iterable<StoredRecord> {
   for (const { room, table, key, version, value } of records)
     if (room === name && coldTables?.includes(table) !== true) yield { table, key, version, value: JSON.parse(value) as Json };
 }

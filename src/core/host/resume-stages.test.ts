@@ -20,6 +20,8 @@ describe('a stage of a resume', () => {
   });
 
   it('lets one go at least', () => {
-    expect([stageConcurrency(10, 4), stageConcurrency(10, 100), stageConcurrency(50, 5), stageConcurrency(100, 7)]).toEqual([1, 10, 2, 7]);
+    expect([stageConcurrency(10, 4), stageConcurrency(10, 100), stageConcurrency(50, 5), stageConcurrency(100, 7)]).toEqual([
+      1, 10, 2, 7,
+    ]);
   });
 });

@@ -24,7 +24,8 @@ export function ruleGate(rules: readonly GateRule[]): Gate {
     policy,
     decide(action): Decision {
       const rule = rules.find(
-        ({ kind, name, principal }) => kind === action.kind && matchesPattern(name, action.name) && matchesPattern(principal, action.principal),
+        ({ kind, name, principal }) =>
+          kind === action.kind && matchesPattern(name, action.name) && matchesPattern(principal, action.principal),
       );
       const { verdict, reason } = rule ?? { verdict: 'deny', reason: 'no-rule' };
       return { verdict, id: `${action.kind}/${action.id}`, policy, reason };

@@ -113,7 +113,9 @@ class Copier {
   #object(object: object): Json {
     if (!isPlainObject(object)) {
       const name = String((object.constructor as { readonly name?: unknown } | undefined)?.name);
-      return this.#refuse(`is an instance of ${name}; use ${Object.hasOwn(SUGGESTED_CONVERSIONS, name) ? SUGGESTED_CONVERSIONS[name] : 'a plain object'}`);
+      return this.#refuse(
+        `is an instance of ${name}; use ${Object.hasOwn(SUGGESTED_CONVERSIONS, name) ? SUGGESTED_CONVERSIONS[name] : 'a plain object'}`,
+      );
     }
     const copy: Record<string, Json> = {};
     for (const key of Object.keys(object)) {

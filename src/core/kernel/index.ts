@@ -20,7 +20,7 @@ export {
 } from './bytes.ts';
 export { boundedKey, sha256, sha256Hex } from './hash.ts';
 export { naturalExp, naturalLog } from './math.ts';
-export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json, sortedKeys } from './canonical.ts';
+export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json } from './canonical.ts';
 export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, jsonPointer, setField } from './copy.ts';
 export { isJson } from './is-json.ts';
 export {

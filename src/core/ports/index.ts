@@ -2,19 +2,18 @@
  * Ports: the interfaces through which the deterministic core reaches storage, time, the network and other hosts. Results are
  * delivered by callback. `runtime/` has the implementations, and `test/conformance` has the suites that they must pass.
  */
-export {
-  type Activity,
-  type ActivityKind,
-  type AuditEntry,
-  type Context,
-  type Diagnosis,
-  type Draft,
-  type Effects,
-  type Outcome,
-  type Actor,
-  type ActorInput,
-  type StoredRecord,
-  type FailedAttempt,
+export type {
+  Activity,
+  AuditEntry,
+  Context,
+  Diagnosis,
+  Draft,
+  Effects,
+  Outcome,
+  Actor,
+  ActorInput,
+  StoredRecord,
+  FailedAttempt,
 } from './actor.ts';
 export {
   type ColdEffects,
@@ -50,13 +49,26 @@ export { type Bus, type Membership, type NatsPlace } from './bus.ts';
 export { type BlobRef } from './blobs.ts';
 export { type Telemetry } from './telemetry.ts';
 export { type Receive } from '../protocol/index.ts';
-export { assertFits, type Register, type RegisterChange, type Registered, RegisterError, type Swapped } from './coordination-store.ts';
+export {
+  assertFits,
+  type Register,
+  type RegisterChange,
+  type Registered,
+  RegisterError,
+  type Swapped,
+} from './coordination-store.ts';
 export { type Directory, type Placed, type Placement } from './directory.ts';
 export { type Query, type QueryAnswer, QueryError, type QueryFilter, type QueryRequest } from './query.ts';
 export { type Keys, KeysError } from './keys.ts';
-export { type Journal, type JournalClass, type JournaledCommit, type JournaledIncarnation, type JournalInput } from './journal.ts';
+export {
+  type Journal,
+  type JournalClass,
+  type JournaledCommit,
+  type JournaledIncarnation,
+  type JournalInput,
+} from './journal.ts';
 export type { LocalInput, LocalRequest } from './local-input.ts';
-export { type Action, approvalText, type Decision, type Gate, readApproval, type Trimmed } from './gate.ts';
+export { type Action, approvalText, type Decision, type Gate, readApproval } from './gate.ts';
 export { type Halt, type HaltRecord, type HaltState, type Observed, type PermissionLease } from './halt.ts';
 export {
   type CommitsPage,
@@ -79,3 +91,4 @@ export {
   pickTraceContext,
   unpackTrace,
 } from './trace-context.ts';
+export { ForgeError } from './forge-error.ts';

@@ -134,7 +134,11 @@ function isNameList(value: unknown): value is readonly string[] {
   );
 }
 
-function isValidCoordination({ confidence, verb, expectation }: Pick<Coordination, 'confidence' | 'verb' | 'expectation'>): boolean {
+function isValidCoordination({
+  confidence,
+  verb,
+  expectation,
+}: Pick<Coordination, 'confidence' | 'verb' | 'expectation'>): boolean {
   return (
     Number.isInteger(confidence) &&
     confidence >= 0 &&

@@ -375,7 +375,8 @@ function corrupt(problem: string): { readonly ok: false; readonly refusal: Refus
 /** The offset of the payload's numeric section, or NaN if the list counts lie beyond the buffer. */
 function numbersAt(bytes: Uint8Array, start: number): number {
   const [flags, moreFlags] = [bytes[start + 6]!, bytes[start + 7]!];
-  const end = start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_FLAG_BYTES[moreFlags]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
+  const end =
+    start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_FLAG_BYTES[moreFlags]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
   if ((moreFlags & HAS_LISTS) === 0) return end;
   const lists = listsAt(start, flags, moreFlags);
   return end + 2 * (bytes[lists]! + bytes[lists + 1]!);

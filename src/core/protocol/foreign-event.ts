@@ -29,7 +29,11 @@ export function foreignEventIds(source: string, { id, isTimed, finer }: ForeignE
 }
 
 /** Recovers the foreign event behind an envelope. Returns null for a native message. */
-export function recoverForeignEvent({ id, source, idempotencyKey: key }: EventNames & { readonly source: string }): ForeignEvent | null {
+export function recoverForeignEvent({
+  id,
+  source,
+  idempotencyKey: key,
+}: EventNames & { readonly source: string }): ForeignEvent | null {
   if (key === id) return null;
   const separator = key.lastIndexOf('+');
   const candidates = [

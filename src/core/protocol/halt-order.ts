@@ -135,7 +135,9 @@ export function orderProblem({
 
 /** Validates a set of operators, including that they can reach `resumeNeeds`. Returns the problem, or null. */
 export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): string | null {
-  const isWellFormed = signers.every(({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey));
+  const isWellFormed = signers.every(
+    ({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey),
+  );
   if (!isWellFormed || signers.length > SIGNERS_MAX)
     return `each operator needs a lower-case role and a public key of 64 hexadecimal digits; the limit is ${SIGNERS_MAX} operators`;
   const maxSigners = maxDistinctRoles(signers.filter(({ role }) => role !== HALTS_ONLY));

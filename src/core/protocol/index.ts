@@ -16,8 +16,6 @@ export {
   type Place,
   type Routing,
   type EnvelopeFields,
-  type Trinary,
-  type Command,
 } from './envelope.ts';
 export {
   aContract,
@@ -37,7 +35,6 @@ export { BLOB_FIELD, referencedBlob, carryingBlobs } from './stored-payload.ts';
 export type { Validator } from './validator.ts';
 export {
   encodeLedgerHeader,
-  type Hash,
   LEDGER_BODY_BYTES_MAX,
   LEDGER_CHAIN_START,
   LEDGER_HEADER_BYTES,
@@ -50,8 +47,6 @@ export {
   decodeLedgerHeader,
   erasedIndexes,
   LEDGER_HASH_BYTES,
-  type LedgerEntryFields,
-  type LedgerIncarnationFields,
   readLedgerKind,
   LedgerWriter,
   LEDGER_LEAF_BYTES,
@@ -61,73 +56,24 @@ export {
 } from './ledger.ts';
 export type { Crypto, KeyPair } from './crypto.ts';
 export {
-  DEPTH_MAX,
   FRAME_BYTES_MAX,
   FRAME_MESSAGES_FLUSH,
-  FRAME_MESSAGES_MAX,
-  KEYS_MAX,
-  LIST_MAX,
   NAME_UNITS_MAX,
   STRING_BYTES_MAX,
-  UINT48_MAX,
   utf8Length,
   fitsStringLimit,
 } from './limits.ts';
-export { type Result, type WireEntry, WireTable } from './wire-table.ts';
-export { findEncodingProblem, type WireMessage } from './envelope-wire.ts';
-export {
-  encodeFrame,
-  type Frame,
-  FRAME_HEADER_BYTES,
-  type FrameAuthentication,
-  FrameBuilder,
-  type FrameHeader,
-  openFrame,
-  type Seal,
-  type Unseal,
-} from './frame.ts';
-export { parseForeignJson } from './untrusted-json.ts';
+export { WireTable } from './wire-table.ts';
+export { findEncodingProblem } from './envelope-wire.ts';
+export { encodeFrame, FRAME_HEADER_BYTES, FrameBuilder, type FrameHeader, openFrame, type Seal, type Unseal } from './frame.ts';
 export { readCloudEvent, writeCloudEvent } from './cloud-event.ts';
-export {
-  CERTIFICATE_BYTES_MAX,
-  CERTIFICATE_LIFE_MAX,
-  type Delegation,
-  issueCertificate,
-  needsOwnSignature,
-  openCertificate,
-  type OpenedCertificate,
-  checkDelegation,
-} from './certificate.ts';
-export { Handshake, HANDSHAKE_LIFE, type HandshakeSelf, type HandshakeStep, PROTOCOL_VERSIONS } from './handshake.ts';
-export {
-  type Authority,
-  KEY_ANNOUNCED,
-  KEY_LIFE_MAX,
-  KEY_OVERLAP,
-  KEY_ROTATION,
-  KeyRing,
-  type KeyState,
-  SKEW,
-  TTL_MAX,
-  type KeyRow,
-} from './key-ring.ts';
-export {
-  isPrincipal,
-  KEY_ID_BYTES,
-  KeyChain,
-  computeKeyId,
-  keyText,
-  SIGNATURE_BYTES,
-  type SigningContext,
-  verifyInContext,
-  SeedSigner,
-  type Signer,
-} from './keys.ts';
-export { admitMember, revokeKey, succeedKey, type Admission, grantAdmission, requestAdmission } from './membership.ts';
-export { REPLAY_WINDOW, ReplayWindow } from './replay-window.ts';
-export { FrameAuthenticator, type FrameAuthenticatorOptions, type FrameSeal, sealInSession, sealSigned } from './frame-authentication.ts';
-export { Session, SESSION_FRAMES_MAX, SESSION_LIFE, type SessionTerms } from './session.ts';
-export { MESSAGE_SIGNATURE_BYTES, signMessage, verifyMessage } from './signature.ts';
+export { CERTIFICATE_LIFE_MAX, issueCertificate } from './certificate.ts';
+export { Handshake, HANDSHAKE_LIFE, type HandshakeSelf } from './handshake.ts';
+export { KEY_ANNOUNCED, KEY_LIFE_MAX, KEY_OVERLAP, KEY_ROTATION, KeyRing, SKEW, TTL_MAX, type KeyRow } from './key-ring.ts';
+export { KeyChain, type SigningContext, verifyInContext, SeedSigner, type Signer } from './keys.ts';
+export { admitMember, revokeKey, succeedKey } from './membership.ts';
+export { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './frame-authentication.ts';
+export { Session } from './session.ts';
 export {
   assertJoinable,
   type ConsumerNotice,
@@ -137,24 +83,23 @@ export {
   PRESSURED_ABOVE,
   type Receive,
 } from './exchange.ts';
-export { parseSubject, type Subject, type SubjectKind, isToken, formatSubject, TOPIC_BUCKETS } from './subject.ts';
+export { parseSubject, isToken, formatSubject } from './subject.ts';
 export { Routes } from './routes.ts';
 export { HostKeys, type Rotation } from './host-keys.ts';
-export { CLOCK_BOUND_MAX, LEASE_LIFE, LEASE_PERIOD, LeaseKeeper, type LeaseAnnouncement, type PermissionLease } from './lease-keeper.ts';
 export {
-  type ContractNegotiation,
-  CONTRACT_NUMBER_MAX,
-  type ContractIdentity,
-  ContractRegistry,
-  FLEET_CONTRACTS_FROM,
-  type ContractMatch,
-} from './contract-registry.ts';
-export { projectMessage, type Projected } from './contract-projection.ts';
+  CLOCK_BOUND_MAX,
+  LEASE_LIFE,
+  LEASE_PERIOD,
+  LeaseKeeper,
+  type LeaseAnnouncement,
+  type PermissionLease,
+} from './lease-keeper.ts';
+export { ContractRegistry } from './contract-registry.ts';
+export { projectMessage } from './contract-projection.ts';
 export {
   type CompatibilityAnswer,
   type Bump,
   compareVersions,
-  type Version,
   type Evolution,
   type Compatibility,
   sampleDocuments,
@@ -165,8 +110,6 @@ export {
   checkpointText,
   countersign,
   isSignedBy,
-  type Countersignature,
-  type Note,
   type NoteKey,
   noteKey,
   type NoteSigner,
@@ -178,18 +121,17 @@ export {
   splitNotes,
 } from './checkpoint.ts';
 export { validatorLibrary, provideValidatorLibrary, Type } from './schema.ts';
-export { type Continuation, fleetRoot, judgeCheckpoint, type CheckpointVerdict, type SeenCheckpoint } from './witness.ts';
+export { type Continuation, fleetRoot, judgeCheckpoint } from './witness.ts';
 export {
   isSetupRecord,
   ConnectionSetup,
   type ConnectionSetupOptions,
-  type ConnectionSetupStep,
   type EstablishedConnection,
   RECORD_BYTES_MAX,
   refusalRecord,
   parseRefusalRecord,
 } from './connection-setup.ts';
-export { SenderAuthenticator, type SenderAuthenticatorOptions } from './sender-authentication.ts';
+export { SenderAuthenticator } from './sender-authentication.ts';
 export {
   authorityProblem,
   HALT_SCOPES,
@@ -201,7 +143,6 @@ export {
   HALTS_ONLY,
   type HaltSignature,
   isHaltScope,
-  RESUME_LIFE,
   RESUME_STAGES,
   type SignedHaltOrder,
   signHaltOrder,
@@ -209,7 +150,7 @@ export {
   ANY_KEY,
   signerRoles,
 } from './halt-order.ts';
-export { type ResumeConfirmations, type HaltInForce, HaltLog } from './halt-log.ts';
+export { type HaltInForce, HaltLog } from './halt-log.ts';
 export { type KeyFact, KeyHistory } from './key-history.ts';
 export { metricHeader } from './metric-help.ts';
 export { type TaskReading, READINGS } from './task-readings.ts';

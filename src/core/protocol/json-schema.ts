@@ -178,7 +178,8 @@ export function findMalformedKeyword(part: SchemaObject): string | null {
   for (const [keyword, value] of Object.entries(part)) {
     const [list, record] = [Array.isArray(value), isSchemaObject(value)];
     let fits = true;
-    if (SCHEMA_KEYWORDS.includes(keyword)) fits = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
+    if (SCHEMA_KEYWORDS.includes(keyword))
+      fits = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
     else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) fits = list && (value as unknown[]).every(isSchema);
     else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword))
       fits = record && Object.values(value as object).every(isSchema);

@@ -131,7 +131,8 @@ export class KeyRing {
     const { kind, member, from, until } = record;
     if (kind === 'revoked') {
       const entry = this.#entries.get(keyText(record.about));
-      if (entry === undefined || entry.member !== member) return refuse('not-found', `${member} has no key ${keyText(record.about)}`);
+      if (entry === undefined || entry.member !== member)
+        return refuse('not-found', `${member} has no key ${keyText(record.about)}`);
       if (!signer.authority && (signer.member !== member || entry.authority)) {
         return refuse('denied', `${signer.member} may not revoke a key of ${member}`);
       }
@@ -147,7 +148,8 @@ export class KeyRing {
     }
     const id = keyText(newKeyId(record, this.#crypto));
     if (this.#entries.has(id)) return refuse('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is already registered`);
-    if (this.#entries.size >= KEYS_MAX) return refuse('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
+    if (this.#entries.size >= KEYS_MAX)
+      return refuse('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
     const start = Math.max(from, at); // a key cannot become active before it is logged
     if (until <= start || until - start > KEY_LIFE_MAX) {
       return refuse('invalid', `a key of ${member} is valid from ${start} to ${until}, but the limit is ${KEY_LIFE_MAX} ms`);
@@ -181,7 +183,9 @@ export class KeyRing {
     time: Millis,
   ): { readonly member: string; readonly publicKey: Uint8Array; readonly state: KeyState } | null {
     const entry = this.#entries.get(keyText(id));
-    return entry === undefined ? null : { member: entry.member, publicKey: entry.publicKey.slice(), state: keyStateAt(entry, time) };
+    return entry === undefined
+      ? null
+      : { member: entry.member, publicKey: entry.publicKey.slice(), state: keyStateAt(entry, time) };
   }
 
   /** When the key became active, or null if it is not active at `time`. */
@@ -206,7 +210,10 @@ export class KeyRing {
 
   /** Whether the member is locked out: one of its keys was revoked, and none of the others is still accepted at `at`. */
   isOut(member: string, at: Millis): boolean {
-    return this.#keysOfRevokedMembers.get(member)?.every((entry) => at >= entry.revokedFrom || at >= entry.until + this.#overlap) === true;
+    return (
+      this.#keysOfRevokedMembers.get(member)?.every((entry) => at >= entry.revokedFrom || at >= entry.until + this.#overlap) ===
+      true
+    );
   }
 
   /** Whether the key may start something new, such as a session. It must be active, with a tolerance of `SKEW`. */
@@ -240,7 +247,9 @@ export class KeyRing {
       case 'active':
         return null;
       case 'pending':
-        return at >= entry.from - SKEW ? null : refuse('bad-signature', `${keyLabel} is not active for another ${entry.from - at} ms`);
+        return at >= entry.from - SKEW
+          ? null
+          : refuse('bad-signature', `${keyLabel} is not active for another ${entry.from - at} ms`);
       case 'verify-only':
         if (at < entry.until + this.#overlap) return null;
         return refuse('expired', `${keyLabel} expired ${at - entry.until} ms ago: sign with its successor`);

@@ -95,7 +95,11 @@ export interface LedgerEntryFields {
   readonly ids: Uint8Array;
 }
 
-function writeIncarnationFields(bytes: Uint8Array, view: DataView, { incarnation, host, realmHash }: LedgerIncarnationFields): void {
+function writeIncarnationFields(
+  bytes: Uint8Array,
+  view: DataView,
+  { incarnation, host, realmHash }: LedgerIncarnationFields,
+): void {
   assertFieldFits('incarnation', incarnation, 0xffff_ffff);
   assert(realmHash.length >= 16, `a realm hash of ${realmHash.length} bytes is shorter than 16`);
   view.setUint8(0, 1);

@@ -150,7 +150,14 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
   const member = name.every((byte) => byte < 0x80) ? fromUtf8(name) : '';
   const hasBlankFields = kind === 'revoked' ? until === 0 && equalBytes(publicKey, NO_KEY) : true;
   const hasValidSubject = kind === 'admitted' ? equalBytes(about, NO_ID) : !equalBytes(about, NO_ID);
-  if (body[2] !== 0 || !isPrincipal(member) || !hasBlankFields || !hasValidSubject || !Number.isSafeInteger(from) || !Number.isSafeInteger(until)) {
+  if (
+    body[2] !== 0 ||
+    !isPrincipal(member) ||
+    !hasBlankFields ||
+    !hasValidSubject ||
+    !Number.isSafeInteger(from) ||
+    !Number.isSafeInteger(until)
+  ) {
     return { why: 'a field is invalid for this kind of record' };
   }
   return { record: { kind, member, from, until, publicKey, about } };

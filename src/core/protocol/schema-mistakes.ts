@@ -3,7 +3,15 @@
  * object of fields in place of a schema.
  */
 import { describeValue, isPlainObject, nearest, jsonPointer } from '../kernel/index.ts';
-import { COUNT_KEYWORDS, DEFINITION_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, NUMBER_KEYWORDS, SCHEMA_KEYWORDS, findMalformedKeyword } from './json-schema.ts';
+import {
+  COUNT_KEYWORDS,
+  DEFINITION_KEYWORDS,
+  SCHEMA_LIST_KEYWORDS,
+  SCHEMA_MAP_KEYWORDS,
+  NUMBER_KEYWORDS,
+  SCHEMA_KEYWORDS,
+  findMalformedKeyword,
+} from './json-schema.ts';
 import { isStandardSchema } from './standard-schema.ts';
 
 const ASSERTIONS: readonly string[] = [
@@ -44,7 +52,13 @@ export function findSchemaMistake(schema: unknown, path: readonly string[] = [])
 function subschemas(keyword: string, value: unknown): readonly (readonly [readonly string[], unknown])[] {
   const isOne = SCHEMA_KEYWORDS.includes(keyword);
   if (isOne && !Array.isArray(value)) return [[[keyword], value]];
-  if (!isOne && !SCHEMA_LIST_KEYWORDS.includes(keyword) && !SCHEMA_MAP_KEYWORDS.includes(keyword) && !DEFINITION_KEYWORDS.includes(keyword)) return [];
+  if (
+    !isOne &&
+    !SCHEMA_LIST_KEYWORDS.includes(keyword) &&
+    !SCHEMA_MAP_KEYWORDS.includes(keyword) &&
+    !DEFINITION_KEYWORDS.includes(keyword)
+  )
+    return [];
   return Object.entries(value as object).map(([name, part]) => [[keyword, name], part]);
 }
 

@@ -51,11 +51,16 @@ const builders = {
   String: simple('String', 'string'),
   Array: (items: Schema, options: Schema = {}) => withMarker({ type: 'array', items, ...options }, '~kind', 'Array'),
   Enum: (values: readonly unknown[], options: Schema = {}) => withMarker({ enum: [...values], ...options }, '~kind', 'Enum'),
-  Literal: (value: unknown, options: Schema = {}) => withMarker({ type: typeof value, const: value, ...options }, '~kind', 'Literal'),
+  Literal: (value: unknown, options: Schema = {}) =>
+    withMarker({ type: typeof value, const: value, ...options }, '~kind', 'Literal'),
   Union: (anyOf: readonly Schema[], options: Schema = {}) => withMarker({ anyOf: [...anyOf], ...options }, '~kind', 'Union'),
   Object: (properties: Readonly<Record<string, Schema>>, options: Schema = {}) => {
     const required = Object.keys(properties).filter((name) => !('~optional' in properties[name]!));
-    return withMarker({ type: 'object', ...(required.length > 0 ? { required } : {}), properties, ...options }, '~kind', 'Object');
+    return withMarker(
+      { type: 'object', ...(required.length > 0 ? { required } : {}), properties, ...options },
+      '~kind',
+      'Object',
+    );
   },
   Optional: (schema: Schema) => withMarker(schema, '~optional', true),
   Unsafe: (schema: Schema) => schema,

@@ -160,7 +160,10 @@ export class SenderAuthenticator {
     if (presented === undefined)
       return { reason: 'bad-signature', detail: `${host} presented no certificate for ${source.slice(0, 200)}` };
     if (this.#options.ring.isRevoked(presented.key, now))
-      return { reason: 'bad-signature', detail: `${host} sent a message as ${source} using key ${presented.key}, which was revoked` };
+      return {
+        reason: 'bad-signature',
+        detail: `${host} sent a message as ${source} using key ${presented.key}, which was revoked`,
+      };
     const kind = contract?.kind ?? KIND.exec(type)?.[1];
     if (kind === undefined) return { reason: 'invalid', detail: `"${type.slice(0, 100)}" is not a valid contract name` };
     return checkDelegation(presented.delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);

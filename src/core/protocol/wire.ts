@@ -74,7 +74,8 @@ const SUPPORTED_KEYWORDS = new Set(
 );
 
 function compileSchema(raw: unknown, depth: number): Shape {
-  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key))) return generic(depth);
+  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key)))
+    return generic(depth);
   const schema = raw as Schema;
   if ('const' in schema) return isLiteral(schema.const) ? enumShape([schema.const]) : generic(depth);
   if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? enumShape(schema.enum) : generic(depth);

@@ -71,13 +71,19 @@ export class CircuitBreaker {
    * results that were ignored because their permit was outdated (`late`).
    */
   counts(now: number): { readonly failed: number; readonly done: number; readonly inRow: number; readonly late: number } {
-    return { failed: this.#counts.sum(FAILED, now), done: this.#counts.sum(SUCCEEDED, now), inRow: this.#consecutiveFailures, late: this.#staleResults };
+    return {
+      failed: this.#counts.sum(FAILED, now),
+      done: this.#counts.sum(SUCCEEDED, now),
+      inRow: this.#consecutiveFailures,
+      late: this.#staleResults,
+    };
   }
 
   /** Returns the current state. A time-based transition is dated when it became due, not when this method was called. */
   state(now: number): BreakerState {
     const { probeMs } = this.#rules;
-    if (this.#state === 'half-open' && this.#probesInFlight > 0 && now - this.#since >= probeMs) this.#reopen(this.#since + probeMs);
+    if (this.#state === 'half-open' && this.#probesInFlight > 0 && now - this.#since >= probeMs)
+      this.#reopen(this.#since + probeMs);
     if (this.#state === 'open' && now - this.#since >= this.#openMs) this.#enter('half-open', this.#since + this.#openMs);
     return this.#state;
   }

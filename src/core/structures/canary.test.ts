@@ -52,7 +52,8 @@ describe('the bounds of a rate', () => {
 });
 
 describe('a canary', () => {
-  const judge = (now: FailureCount, next: FailureCount, share = 50, allowed = 0) => judgeCanary({ now, next, allowed }, share, rules);
+  const judge = (now: FailureCount, next: FailureCount, share = 50, allowed = 0) =>
+    judgeCanary({ now, next, allowed }, share, rules);
 
   it('that fails each time is worse after four messages, beside a hundred that went well', () => {
     expect(judge({ of: 100, bad: 0 }, { of: 3, bad: 3 })).toBe('open');
@@ -76,7 +77,8 @@ describe('a canary', () => {
 });
 
 it('a share of many keys is that share of them, the same each time', () => {
-  const of = (share: number) => Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileBucket(key) < share);
+  const of = (share: number) =>
+    Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileBucket(key) < share);
   expect(Math.abs(of(5).length - 500)).toBeLessThan(100);
   const half = new Set(of(50)); // who is in stays in when the share grows
   expect(of(5).every((key) => half.has(key))).toBe(true);

@@ -41,7 +41,11 @@ export interface CanaryRules {
 export type CanaryVerdict = 'worse' | 'harmless' | 'open';
 
 /** Judges one kind of failure. `share` is the percentage of traffic that the canary would get in the next step. */
-export function judgeCanary({ now, next, allowed }: CanaryComparison, share: number, { odds, costMax }: CanaryRules): CanaryVerdict {
+export function judgeCanary(
+  { now, next, allowed }: CanaryComparison,
+  share: number,
+  { odds, costMax }: CanaryRules,
+): CanaryVerdict {
   const [before, after] = [rateBounds(now, odds), rateBounds(next, odds)];
   if (after.low > Math.max(allowed, before.high)) return 'worse';
   return (after.high - Math.max(allowed, before.low)) * share <= costMax * 100 ? 'harmless' : 'open';
@@ -59,7 +63,10 @@ export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly 
   };
   // The rejected rates lie on both sides of the observed rate. Find the closest one on each side.
   const middle = Math.floor((bad * MILLION) / of);
-  return { low: isRejected(0) ? lastSatisfying(0, middle, isRejected) : 0, high: isRejected(MILLION) ? lastSatisfying(MILLION, middle + 1, isRejected) : MILLION };
+  return {
+    low: isRejected(0) ? lastSatisfying(0, middle, isRejected) : 0,
+    high: isRejected(MILLION) ? lastSatisfying(MILLION, middle + 1, isRejected) : MILLION,
+  };
 }
 
 /** Binary search from `out`, which satisfies the predicate, towards `within`. Returns the last integer that satisfies it. */

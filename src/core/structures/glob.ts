@@ -80,7 +80,8 @@ function expandBraces(text: string): string[] {
     } else if (char === '{') {
       const { options, end } = splitBraceGroup(text, i);
       const inner = options.flatMap((option) => expandBraces(option));
-      if (expanded.length * inner.length > ALTERNATIVES_MAX) throw new InvalidPatternError(`has more than ${ALTERNATIVES_MAX} alternatives`);
+      if (expanded.length * inner.length > ALTERNATIVES_MAX)
+        throw new InvalidPatternError(`has more than ${ALTERNATIVES_MAX} alternatives`);
       expanded = expanded.flatMap((start) => inner.map((option) => start + option));
       i = end;
     } else expanded = expanded.map((start) => start + char);

@@ -60,7 +60,10 @@ export class HealthRollup {
         this.#permille[node] = rules[height[node]! - 1]!.permille;
       }
       if (parentNode === -1) continue;
-      assert(parentNode > node && parentNode < size, `the parent of ${node} is ${parentNode}: greater than the node and below ${size}`);
+      assert(
+        parentNode > node && parentNode < size,
+        `the parent of ${node} is ${parentNode}: greater than the node and below ${size}`,
+      );
       height[parentNode] = Math.max(height[parentNode]!, height[node]! + 1);
     }
   }

@@ -80,7 +80,10 @@ export class LeaseContender {
 
   /** Reports that the write requested by `next` has succeeded. */
   wrote(record: SharedLease, now: number): void {
-    assert(this.#pendingWrite !== null && isSameRecord(record, this.#pendingWrite.record), 'a write succeeded that was not asked for');
+    assert(
+      this.#pendingWrite !== null && isSameRecord(record, this.#pendingWrite.record),
+      'a write succeeded that was not asked for',
+    );
     const { at } = this.#pendingWrite;
     this.#pendingWrite = null;
     if (this.#seen !== null && isBefore(record, this.#seen)) return; // a newer record has already been seen

@@ -51,7 +51,10 @@ export function acquireLease(record: LeaseRecord, claimant: string, now: number,
 export function renewLease(record: LeaseRecord, claimant: string, token: number, now: number, ttlMs: number): LeaseChange {
   const refused = checkHolder(record, claimant, token, now);
   if (refused !== null) return refused;
-  return { ok: true, record: { ...record, expiresAt: Math.max(record.expiresAt, heldRecord(claimant, token, now, ttlMs).expiresAt) } };
+  return {
+    ok: true,
+    record: { ...record, expiresAt: Math.max(record.expiresAt, heldRecord(claimant, token, now, ttlMs).expiresAt) },
+  };
 }
 
 /** Transfers the lease to `to` immediately. No grace period is needed, because the holder confirms that it has stopped. */
@@ -87,7 +90,8 @@ export class Fence {
 
 function checkHolder(record: LeaseRecord, claimant: string, token: number, now: number): LeaseChange | null {
   const agoMs = Math.max(0, now - record.expiresAt);
-  if (record.holder !== claimant || record.token !== token) return { ok: false, reason: 'not-holder', token: record.token, agoMs };
+  if (record.holder !== claimant || record.token !== token)
+    return { ok: false, reason: 'not-holder', token: record.token, agoMs };
   return now < record.expiresAt ? null : { ok: false, reason: 'expired', token, agoMs };
 }
 

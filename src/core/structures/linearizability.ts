@@ -103,7 +103,8 @@ export function checkLinearizability<State, Input, Output>(
       const found = search.run(Math.min(budget, stepsMax - steps));
       steps += search.steps - before;
       if (found === 'unknown') continue;
-      if (found === 'violation') return { verdict: 'violation', steps, violation: shortestViolation(model, name, search, stepsMax) };
+      if (found === 'violation')
+        return { verdict: 'violation', steps, violation: shortestViolation(model, name, search, stepsMax) };
       orders.set(name, search.order());
       parts.delete(name);
       searches.delete(name); // frees its memo

@@ -284,7 +284,9 @@ export class FlowActivities {
         .flatMap(({ value }) => (JSON.parse(value!) as Retained).letter ?? [])
         .filter((id) => !letters.has(`own/${id}`));
     } else
-      gone = writes.filter((write) => write.value === null && isDeadLetter(write)).map(({ key }) => key.slice(key.indexOf('/') + 1));
+      gone = writes
+        .filter((write) => write.value === null && isDeadLetter(write))
+        .map(({ key }) => key.slice(key.indexOf('/') + 1));
     // A failure can be ignored, because the next load finds these dead letters again.
     for (const letter of gone) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
   }

@@ -34,7 +34,7 @@ import { encodeValue } from './values.ts';
 import { type AnyHandler, runHandler } from './run-handler.ts';
 import type { FlowServices, RunIo } from './run-services.ts';
 
-export type { AgentContext, CallAllOptions, SignalOptions, Step, StepOptions, Turn } from './context.ts';
+export type { Turn } from './context.ts';
 export { GiveUp, NonRetryableError } from './failures.ts';
 
 const ASYNC_CONCURRENCY = 8;
@@ -190,7 +190,8 @@ const LABEL = /^[A-Za-z0-9][\w./-]{0,127}$/;
 export const someLabels: OptionRule = is.rule(
   `an object of labels such as { region: 'eu' }, whose names and values have at most 128 letters, digits, ".", "/", "-" and "_"`,
   (value) => {
-    const namesAndValues = typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
+    const namesAndValues =
+      typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
     return namesAndValues.length > 0 && namesAndValues.every((one) => typeof one === 'string' && LABEL.test(one));
   },
 );
@@ -344,7 +345,11 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
   const next = canary === undefined ? {} : { next: buildCanaryPlan(name, canary) };
   const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
-  const plan: FlowAgent = { ...buildAgentPlan(name, inputs ?? [], options, isAsync), ...next, ...(compensates ? { compensates } : {}) };
+  const plan: FlowAgent = {
+    ...buildAgentPlan(name, inputs ?? [], options, isAsync),
+    ...next,
+    ...(compensates ? { compensates } : {}),
+  };
   const problem = findInvalidKeyOption(plan);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const initialState = encodeValue(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);

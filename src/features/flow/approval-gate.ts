@@ -93,7 +93,9 @@ export class FlowGate implements Gate {
   decide(action: Action): Decision {
     const { active, names, types } = this.#options;
     const isStart =
-      action.kind === 'effect' && action.name.startsWith(ACTIVITY_PREFIX) && action.principal === `${names.address}/${FLOW_ACTOR}`;
+      action.kind === 'effect' &&
+      action.name.startsWith(ACTIVITY_PREFIX) &&
+      action.principal === `${names.address}/${FLOW_ACTOR}`;
     const isGated = action.kind === 'message' && types.has(action.name) && action.resource.startsWith(names.address);
     const decision = isStart ? this.#decideStart(action) : isGated ? this.#decideGatedMessage(action) : active.decide(action);
     return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };

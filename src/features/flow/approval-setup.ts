@@ -141,7 +141,10 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         if (!flow.ApproveIntent.check(decision)) return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
         const signed: ApprovalDecision = decision;
         const correlation = waiting.get(signed.message)?.message.correlation;
-        const sendOptions = { priority: 0, ...(correlation === undefined ? {} : { correlation, causation: correlation }) } as const;
+        const sendOptions = {
+          priority: 0,
+          ...(correlation === undefined ? {} : { correlation, causation: correlation }),
+        } as const;
         try {
           const { refused } = (await say(flow.ApproveIntent, decision, sendOptions)) as { readonly refused?: string };
           const isRepeated = clusterBlobs !== undefined && applied.has(signed.signature);
@@ -201,11 +204,13 @@ function buildVocabulary({ agents: all, inputs, outputs }: ApprovalOptions, name
   const offered = agents.flatMap(({ offers }) => offers);
   const tools = all.flatMap(({ takes }) => takes.filter(({ type }) => type === TOOL_TYPE));
   // Any agent, and the program itself, can call a contract that is offered.
-  const parties = [...agents, { who: names.outside, takes: [...outputs, ...tools], says: inputs }].map(({ who, takes, says }) => ({
-    who,
-    takes,
-    says: [...says, ...offered, ...tools],
-  }));
+  const parties = [...agents, { who: names.outside, takes: [...outputs, ...tools], says: inputs }].map(
+    ({ who, takes, says }) => ({
+      who,
+      takes,
+      says: [...says, ...offered, ...tools],
+    }),
+  );
   const contracts = new Map(parties.flatMap(({ takes, says }) => [...takes, ...says]).map((one) => [one.type, one]));
   const principalsWith = (side: 'takes' | 'says', type: string): string[] =>
     parties.filter((one) => one[side].some((contract) => contract.type === type)).map(({ who }) => who);

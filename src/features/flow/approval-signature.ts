@@ -56,7 +56,13 @@ export function signDecision(
 export function findForgery({ signature, ...signed }: ApprovalDecision, approvers: Approvers | null): string | null {
   const { publicKey } = signed;
   if (
-    !verifyInContext('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), haltCrypto)
+    !verifyInContext(
+      'approval',
+      utf8(canonicalJson(signed)),
+      Buffer.from(signature, 'hex'),
+      Buffer.from(publicKey, 'hex'),
+      haltCrypto,
+    )
   )
     return 'its signature is invalid';
   const isOperator = approvers === null || signerRoles(approvers, publicKey).length > 0;

@@ -74,7 +74,11 @@ export interface DeliveredDecision {
 }
 
 /** Converts a stored record to its public form. `data` is the message's complete data, including any part in a blob. */
-export function toApprovalRequest(name: string, { id, hash, message, agents, reason, at }: ApprovalRecord, data: Json): ApprovalRequest {
+export function toApprovalRequest(
+  name: string,
+  { id, hash, message, agents, reason, at }: ApprovalRecord,
+  data: Json,
+): ApprovalRequest {
   return {
     id,
     fleet: name,
@@ -99,7 +103,11 @@ export function pendingApprovals(flows: readonly (FlowApprovals | StoredApproval
       flow.records
         .filter(({ decision }) => decision === null)
         .map((one) =>
-          toApprovalRequest(flow.name, one, 'load' in flow ? flow.load(one.message.data) : readStoredPayload(flow.store, one.message.data)),
+          toApprovalRequest(
+            flow.name,
+            one,
+            'load' in flow ? flow.load(one.message.data) : readStoredPayload(flow.store, one.message.data),
+          ),
         ),
     )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);

@@ -108,10 +108,15 @@ export function acceptInput(
   const value = acceptPayload(data, type, contract);
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
   const name = options?.name;
-  const idempotencyKey = boundedKey(key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`));
+  const idempotencyKey = boundedKey(
+    key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`),
+  );
   const plain = { type, value, id, idempotencyKey, ...trace };
   const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : deriveMessageId(name) };
-  return [contract, typeof keyOrOptions === 'object' && keyOrOptions.person !== undefined ? { ...input, person: keyOrOptions.person } : input];
+  return [
+    contract,
+    typeof keyOrOptions === 'object' && keyOrOptions.person !== undefined ? { ...input, person: keyOrOptions.person } : input,
+  ];
 }
 
 /** The idempotency key of a message with a chosen id, unless its contract names a field for that. */
@@ -239,7 +244,10 @@ export class FlowClient {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'signal', name, aName);
       checkArgument('signal', 'key', key, is.optional(is.string));
-      const sendOptions = { ...controlOptions(key === undefined ? key : boundedKey(`${id}/${key}`)), session: personSession(person) };
+      const sendOptions = {
+        ...controlOptions(key === undefined ? key : boundedKey(`${id}/${key}`)),
+        session: personSession(person),
+      };
       const what = `the signal ${name}`;
       const named = isContract(signal)
         ? [signal]

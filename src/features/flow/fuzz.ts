@@ -74,12 +74,21 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
   const ids = idSource('f022f022f022', 1);
   let done = 0;
   while (done < messages && found.size < FINDINGS_MAX) {
-    const sequence = Array.from({ length: Math.min(1 + random.below(SEQUENCE_LENGTH_MAX), messages - done) }, (_, n): FlowMessage => {
-      const [contract, documents] = known[random.below(known.length)]!;
-      const id = ids.next();
-      const about = { source: 'host:flow/fuzz', correlation: id, causation: null, approvals: [] };
-      return { id, type: contract.type, data: mixDocuments(contract, documents, random), time: START_TIME_MS + n * 1000, ...about };
-    });
+    const sequence = Array.from(
+      { length: Math.min(1 + random.below(SEQUENCE_LENGTH_MAX), messages - done) },
+      (_, n): FlowMessage => {
+        const [contract, documents] = known[random.below(known.length)]!;
+        const id = ids.next();
+        const about = { source: 'host:flow/fuzz', correlation: id, causation: null, approvals: [] };
+        return {
+          id,
+          type: contract.type,
+          data: mixDocuments(contract, documents, random),
+          time: START_TIME_MS + n * 1000,
+          ...about,
+        };
+      },
+    );
     done += sequence.length;
     // oxlint-disable-next-line no-await-in-loop -- one after the other, as a flow does for one key
     const what = await findProblem(agent, sequence);
@@ -121,7 +130,10 @@ async function findProblem(agent: Agent, sequence: MessageSequence): Promise<str
  * Runs the handler for each message, and returns the serialized outcomes or the first error. A non-retryable error is deliberate,
  * and counts as an outcome.
  */
-async function runSequence(agent: Agent, sequence: MessageSequence): Promise<{ readonly said: string; readonly threw: string | null }> {
+async function runSequence(
+  agent: Agent,
+  sequence: MessageSequence,
+): Promise<{ readonly said: string; readonly threw: string | null }> {
   let memory: Json = null;
   const outcomes: Json[] = [];
   for (const message of sequence) {

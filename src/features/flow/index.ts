@@ -4,16 +4,12 @@ export {
   agent,
   type AgentOptions,
   type AgentRelease,
-  type AgentTerms,
-  type CanaryOptions,
   type Flow,
   type FlowOptions,
   type FlowOutput,
   GiveUp,
-  type NextHandler,
   NonRetryableError,
   openFlow,
-  type Turn,
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
@@ -60,16 +56,15 @@ export {
   flagValueRule,
   defineFlag,
   type FeatureFlag,
-  type FlagOptions,
   type FlagValue,
   type ReadFlagOptions,
 } from './flag.ts';
-export { asFinal, asStorageFailure, DeadlockError } from './failures.ts';
+export { asFinal, asStorageFailure } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions } from './flow.ts';
 export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
-export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
-export { importAgents, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
+export { fuzzAgent, type Fuzzed } from './fuzz.ts';
+export { importAgents, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
 export {
   checkOpenMessages,
   type OpenDifference,
@@ -95,7 +90,16 @@ export {
   type Signers,
   openSigners,
 } from './approval-store.ts';
-export { type FlowClient, inputContracts, type Input, acceptInput, acceptRetryOptions, anId, requireInputContract, idempotencyKeyForName } from './client.ts';
+export {
+  type FlowClient,
+  inputContracts,
+  type Input,
+  acceptInput,
+  acceptRetryOptions,
+  anId,
+  requireInputContract,
+  idempotencyKeyForName,
+} from './client.ts';
 export { warnOfConflict } from './key-conflict.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
@@ -113,7 +117,6 @@ export {
 } from './send-options.ts';
 export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
 export { readState } from './state-text.ts';
-export type { Reservation } from './core/index.ts';
 export { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 export type { AttributeChanges } from './attributes.ts';
 export {
@@ -122,7 +125,6 @@ export {
   type MessageAccess,
   type MessagePart,
   type MessagePhase,
-  type PartAddress,
   StopToken,
   type StreamCursor,
   type StreamPage,

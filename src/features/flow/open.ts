@@ -25,7 +25,6 @@ import { openSigner } from './signer.ts';
 export {
   type Agent,
   agent,
-  type AgentContext,
   type AgentOptions,
   type AgentRelease,
   type AgentTerms,

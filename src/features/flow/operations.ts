@@ -302,7 +302,8 @@ export class Operations {
         const id = logged?.left?.get(index);
         staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }) } satisfies RepeatedCall) : data);
       }
-      for (const { part, chars } of splitIntoParts(staged)) void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
+      for (const { part, chars } of splitIntoParts(staged))
+        void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
       void execution.send({
         do: 'call',
         ...operation,
@@ -327,7 +328,9 @@ export class Operations {
   }
 
   #load(stored: Json, what: string, then: (value: Json) => unknown): unknown {
-    return referencedBlob(stored) === null ? then(stored) : loadPayload(this.#options.environment().blobs, stored, what).then(then);
+    return referencedBlob(stored) === null
+      ? then(stored)
+      : loadPayload(this.#options.environment().blobs, stored, what).then(then);
   }
 }
 

@@ -6,7 +6,15 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { aroundDifference } from '../../core/host/index.ts';
-import { canonicalJson, checkOptions, InvalidOptionError, is, type Json, errorMessage, sha256Hex } from '../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type Json,
+  errorMessage,
+  sha256Hex,
+} from '../../core/kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';

@@ -402,7 +402,9 @@ class HandlerRun implements SuspendedRun {
   /** The next deterministic random value. A step has a sequence of its own, because a replay skips it. */
   #draw(): string {
     const { scope } = this.#operations.steps;
-    return scope === null ? deterministicHex(this.#idempotencyKey, this.#draws++) : deterministicHex(scope.step.idempotencyKey, scope.draws++);
+    return scope === null
+      ? deterministicHex(this.#idempotencyKey, this.#draws++)
+      : deterministicHex(scope.step.idempotencyKey, scope.draws++);
   }
 
   async #complete(returned: unknown): Promise<Completed> {

@@ -176,7 +176,9 @@ export class StepRunner {
     const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
       if (error !== undefined) throw errorFrom(error);
       if (value === undefined) return undefined;
-      return referencedBlob(value) === null ? parse(value) : loadPayload(environment().blobs, value, resultName(name)).then(parse);
+      return referencedBlob(value) === null
+        ? parse(value)
+        : loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
     const begin: BeginOperation = (operation, logged) => this.#attempt(plan, operation, logged);
     return execution.start('step', name, begin, decode, plan.run, branch, at);

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { errorMessage } from '../../core/kernel/index.ts';
-import { ForgeError } from './errors.ts';
+import { ForgeError } from '../../core/ports/forge-error.ts';
 
 const TIMEOUT_MS = 60_000;
 const REDIRECTS_MAX = 5;

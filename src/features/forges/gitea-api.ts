@@ -158,5 +158,10 @@ export function authorAccount({ user, original_author = '' }: Pick<GiteaText, 'u
  */
 export function toComment(text: GiteaText, edits: Edits): Comment {
   const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];
-  return { id: `comment-${text.id}`, text: text.body, authors: [authorAccount(text), ...editors], at: Date.parse(text.created_at) };
+  return {
+    id: `comment-${text.id}`,
+    text: text.body,
+    authors: [authorAccount(text), ...editors],
+    at: Date.parse(text.created_at),
+  };
 }

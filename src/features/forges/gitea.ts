@@ -163,7 +163,9 @@ export function openGitea(connection: Connection, server: string, repository: st
       const account = await api.account();
       const open = await listOpen();
       for (const number of unmergeable.keys()) if (!open.some((pull) => pull.number === number)) unmergeable.delete(number);
-      const own = open.filter((pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorAccount(pull) === account));
+      const own = open.filter(
+        (pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorAccount(pull) === account),
+      );
       if (!caches.has(prefix)) caches.set(prefix, createCache());
       const versions = await caches.get(prefix)!.poll(own, connection.serverTimeMs);
       return versionsByBranch(versions.map(([pull, version]) => [pull.head.label, version]));

@@ -1,6 +1,6 @@
 /** Paging and error handling for the GraphQL APIs of GitHub and Linear. */
 import { collectPages, type Connection, describeBody, graphqlErrors } from './connection.ts';
-import { ForgeError } from './errors.ts';
+import { ForgeError } from '../../core/ports/forge-error.ts';
 
 export interface Page<Node> {
   readonly nodes: readonly (Node | null)[];

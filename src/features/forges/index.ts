@@ -1,5 +1,5 @@
 /** Clients for the services that host tickets and pull requests. */
-export { ForgeError, type ForgeErrorCode } from './errors.ts';
+export { ForgeError } from '../../core/ports/forge-error.ts';
 export { mergeDescription } from './markers.ts';
 export { FORGE_SECRET_VARIABLES, openForge, openLinear } from './open.ts';
 export type {
@@ -8,9 +8,7 @@ export type {
   CommitCheck,
   Forge,
   ForgeClient,
-  ForgeKind,
   ForgePullRequest,
-  PullRequestDraft,
   ServiceClient,
   Ticket,
   Tracker,

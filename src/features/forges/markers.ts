@@ -3,7 +3,7 @@
  * issues.
  */
 import { createHash } from 'node:crypto';
-import { ForgeError } from './errors.ts';
+import { ForgeError } from '../../core/ports/forge-error.ts';
 
 /**
  * Gitea truncates titles at 255 characters, and GitHub rejects longer ones. The lower limit leaves room for a prefix that a

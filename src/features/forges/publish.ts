@@ -2,7 +2,7 @@
  * Finds Skein's pull request for a branch, and opens or updates it. The logic is the same for GitHub and Gitea, which each supply
  * a `PullRequestWriter`.
  */
-import { ForgeError } from './errors.ts';
+import { ForgeError } from '../../core/ports/forge-error.ts';
 import { type Description, mergeDescription, normalize } from './markers.ts';
 import type { Forge, PullRequestDraft } from './types.ts';
 

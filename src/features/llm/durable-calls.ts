@@ -4,7 +4,15 @@
  * protocol.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { checkArgument, checkOptions, is, type Json, errorMessage, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  is,
+  type Json,
+  errorMessage,
+  type OptionRule,
+  SkeinError,
+} from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { parseToolValue } from '../flow/model-messages.ts';
@@ -107,7 +115,11 @@ export function currentStep(): Step {
  * Whether this is the approval request behind a `tool-approval-request` chunk. False if a policy also requires approval, since an
  * operator has to decide that.
  */
-export function isToolApprovalRequest({ correlation, reason, data }: ApprovalRequest, messageId: string, approvalId: string): boolean {
+export function isToolApprovalRequest(
+  { correlation, reason, data }: ApprovalRequest,
+  messageId: string,
+  approvalId: string,
+): boolean {
   const isFromTool = reason === (data as { readonly approval?: unknown } | null)?.approval;
   return correlation === messageId && isFromTool && reason.endsWith(` [call ${approvalId.slice(messageId.length + 1)}]`);
 }

@@ -86,7 +86,12 @@ export class Proposals {
   async #syncSignatures(signers: readonly string[]): Promise<void> {
     const { host, requests } = this.#parts;
     const sync = (peer: string): Promise<unknown> =>
-      requests.requestEvent(memorySync.SyncIntent, { scope: 'universal', peer }, () => `sync ${peer} universal`, SIGNATURE_SYNC_MS);
+      requests.requestEvent(
+        memorySync.SyncIntent,
+        { scope: 'universal', peer },
+        () => `sync ${peer} universal`,
+        SIGNATURE_SYNC_MS,
+      );
     // The answers to concurrent syncs with one peer cannot be told apart, so callers share the one in progress.
     this.#signatureSync ??= Promise.allSettled(signers.filter((each) => each !== host.address).map(sync)).finally(() => {
       this.#signatureSync = null;

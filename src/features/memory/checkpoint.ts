@@ -23,7 +23,11 @@ export async function memoryCheckpoint(options: MemoryOptions, scope: string): P
   return made instanceof Uint8Array ? Buffer.from(made).toString('base64url') : null;
 }
 
-export async function compareWithCheckpoint(options: MemoryOptions, scope: string, token: string): Promise<CheckpointComparison | null> {
+export async function compareWithCheckpoint(
+  options: MemoryOptions,
+  scope: string,
+  token: string,
+): Promise<CheckpointComparison | null> {
   const expected = new Uint8Array(Buffer.from(token, 'base64url'));
   return (await loadReadOnlyActor(options)).query({ ask: 'checkpoint', scope, of: expected }) as CheckpointComparison | null;
 }

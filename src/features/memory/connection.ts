@@ -15,7 +15,16 @@ import { MemoryRefused } from './errors.ts';
 import { operatingAgent, personAgent } from './names.ts';
 import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
-import { type CallResult, callHolder, callMemory, findHolder, type Holder, type MemoryAccess, METHODS, memoryStorePath } from './remote.ts';
+import {
+  type CallResult,
+  callHolder,
+  callMemory,
+  findHolder,
+  type Holder,
+  type MemoryAccess,
+  METHODS,
+  memoryStorePath,
+} from './remote.ts';
 import { holderPid, isBusy, Wait } from './open-retry.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited

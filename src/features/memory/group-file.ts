@@ -67,7 +67,9 @@ export function joinGroup(home: string, { name, address, keys }: MemoryIdentity,
 
 /** The protocol and quorum of a memory's group, or null if it has none. Creates nothing. */
 export function storedGroup(options: MemoryOptions): (Pick<ConsensusGroup, 'protocol'> & { readonly quorum: number }) | null {
-  return options.host === undefined && !hasMemory(options.home) ? null : readGroup(options.home, options.host ?? memoryHostName(options));
+  return options.host === undefined && !hasMemory(options.home)
+    ? null
+    : readGroup(options.home, options.host ?? memoryHostName(options));
 }
 
 export function groupPath(home: string, name: string): string {

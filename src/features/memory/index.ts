@@ -1,7 +1,6 @@
 /** Shared agent memory: learning, recall, sharing and sync. */
-export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
-export { Memory, type Placing } from './client.ts';
-export type { MemoryStats } from './stats.ts';
+export { AUTHOR, memoryIdentity } from './keys.ts';
+export { Memory } from './client.ts';
 export type { KeptMemory } from './core/index.ts';
 export type { Consistency } from './consistency.ts';
 export { CONSENSUS_MS_MAX } from './agreement.ts';
@@ -15,13 +14,13 @@ export { isOtherAgentsScope, personAgent } from './names.ts';
 export { type Embeddings, type EmbeddingsOptions, aReranker } from './embedding-options.ts';
 export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused } from './errors.ts';
-export type { MemoryOptions, MemoryPlan } from './options.ts';
+export type { MemoryOptions } from './options.ts';
 export { hasMemory, MEMORY_REALM, proposalsDirectory } from './location.ts';
 export { type Card, readCard } from './card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';
 export { type StreamSync, type SyncHooks, syncOverStream, type SyncProgress } from './stream-sync.ts';
 export { findHolder, type MemoryAccess } from './remote.ts';
-export { connectMemory, type MemoryConnection, type MemoryConnectionOptions, reachMemory } from './connection.ts';
+export { connectMemory, reachMemory } from './connection.ts';
 export type { MergeFunction, MergeResult } from './merge-functions.ts';
 export type { MemoryEntry } from './transfer/entries.ts';
 export { type ExportOptions, type ExportResult, exportMemories } from './transfer/export.ts';

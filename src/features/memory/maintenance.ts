@@ -5,7 +5,15 @@ import { memory } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import { scopeRecordFilter, SUMMARY_TABLE } from './core/index.ts';
 import { type StoredWrite, StoreError } from '../../core/ports/index.ts';
-import { deriveMasterKey, openCrypto, readStore, renewStore, SegmentKeys, decryptSegmentRecords, witnessPath } from '../../runtime/embedded/index.ts';
+import {
+  deriveMasterKey,
+  openCrypto,
+  readStore,
+  renewStore,
+  SegmentKeys,
+  decryptSegmentRecords,
+  witnessPath,
+} from '../../runtime/embedded/index.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { purgeVectors, removeVectors, VECTOR_SEGMENT } from './io/vectors/vector-file.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
@@ -53,7 +61,9 @@ export function forgetMemory(options: MemoryOptions): void {
   rmSync(groupPath(home, name), { force: true });
   if (host === undefined) rmSync(join(directory, 'host'));
   if (hasMemory(home) || hostNames(home).length > 0) return;
-  const all = existsSync(join(directory, RUNS_FORGOTTEN_FILE)) ? readdirSync(directory).filter((file) => file !== RUNS_FORGOTTEN_FILE) : [''];
+  const all = existsSync(join(directory, RUNS_FORGOTTEN_FILE))
+    ? readdirSync(directory).filter((file) => file !== RUNS_FORGOTTEN_FILE)
+    : [''];
   for (const file of all) rmSync(join(directory, file), { recursive: true, force: true });
 }
 
@@ -149,7 +159,10 @@ export async function purgeAndRotate(
       const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
       purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
       // Rotate neither the signing seed nor the vectors' key, although they are in the same key file.
-      const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => encryptionSegment(room, table, key)!)]);
+      const used = new Set([
+        ...(keys?.segments ?? []),
+        ...records.map(({ room, table, key }) => encryptionSegment(room, table, key)!),
+      ]);
       used.delete(AUTHOR);
       used.delete(VECTOR_SEGMENT);
       return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };

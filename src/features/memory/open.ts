@@ -78,7 +78,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const path = join(home, 'memory', `${identity.name}.index`);
   if (keys !== null) removeIndex(path);
   if (existsSync(path)) checkIndexFormat(path);
-  const gate = createPolicyGate(home);
+  const gate = createPolicyCheck(home);
   const id = hostIdFromAddress(identity.address);
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
@@ -255,7 +255,7 @@ function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> 
  * that scope names allow. Effects are checked without their input, because the gate logs it, and search terms must not outlive
  * the erased memories that they matched.
  */
-function createPolicyGate(home: string): Gate {
+function createPolicyCheck(home: string): Gate {
   const files = new PolicyFiles(home);
   const own = { name: `${memory.MEMORY_ROOM}.*`, principal: '*', verdict: 'allow', reason: 'own-work' } as const;
   const ownWork = ruleGate([

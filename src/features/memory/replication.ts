@@ -29,7 +29,10 @@ export function buildAddReplicaRequest(
 ): Replicate | null {
   const [{ address, key, region }, { authors = [], region: requiredRegion = null }] = [peerInfo, options];
   if (requiredRegion !== null && requiredRegion !== ownRegion) {
-    throw new MemoryRefused('region', `${scope} is restricted to region ${requiredRegion}, but this host is in ${ownRegion ?? 'no region'}`);
+    throw new MemoryRefused(
+      'region',
+      `${scope} is restricted to region ${requiredRegion}, but this host is in ${ownRegion ?? 'no region'}`,
+    );
   }
   const settings = (records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
   const { replicas = [], authors: known = [] } = settings;
@@ -37,7 +40,11 @@ export function buildAddReplicaRequest(
   const isPeer = replicas.some(({ host }) => host === address);
   if (isPeer && all.length === known.length) return null;
   const peer = isPeer ? [] : [{ host: address, key, region }];
-  const settingsUpdate = { replicas: [...replicas, ...peer], authors: all, ...(requiredRegion === null ? {} : { region: requiredRegion }) };
+  const settingsUpdate = {
+    replicas: [...replicas, ...peer],
+    authors: all,
+    ...(requiredRegion === null ? {} : { region: requiredRegion }),
+  };
   return { scope, ...settingsUpdate };
 }
 

@@ -43,7 +43,8 @@ export function sharing(given: MemoryOptions): Sharing {
     const scopes = all.filter(([name, { members, replicas }]) => {
       const [kind] = name.split('/');
       if (kind === 'instance') return false;
-      if (kind === 'agent') return !only && ((agent === operatingAgent(options) && !isOtherAgentsScope(agent, name)) || replicas.some(isPeerHost));
+      if (kind === 'agent')
+        return !only && ((agent === operatingAgent(options) && !isOtherAgentsScope(agent, name)) || replicas.some(isPeerHost));
       if (kind !== 'control' && kind !== 'collective') return !only;
       return members?.some(isPeerHost) === true;
     });
@@ -65,7 +66,10 @@ export function sharing(given: MemoryOptions): Sharing {
 export type Offered = ReturnType<Sharing> & { readonly isList?: boolean };
 
 /** Returns the scopes to sync, with federations' control scopes first. Both sides compute the same list. */
-export function agreedScopes(mine: Offered & Pick<SyncPeer, 'agent'>, theirs: Offered & Pick<SyncPeer, 'agent'>): readonly string[] {
+export function agreedScopes(
+  mine: Offered & Pick<SyncPeer, 'agent'>,
+  theirs: Offered & Pick<SyncPeer, 'agent'>,
+): readonly string[] {
   const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
   // A private scope needs the consent of both sides. A side consents by offering it. If one agent operates both sides, a side
   // also consents to that agent's own scope, and to any scope if it gave an explicit list.

@@ -41,7 +41,11 @@ export class StreamAuth {
    * does not support authentication.
    * @throws MemoryRefused if either side does not accept the other.
    */
-  async authenticate(channel: FramedStream, own: Greeting, peer: Greeting): Promise<((value: object) => Promise<unknown>) | null> {
+  async authenticate(
+    channel: FramedStream,
+    own: Greeting,
+    peer: Greeting,
+  ): Promise<((value: object) => Promise<unknown>) | null> {
     if (peer.ephemeral === undefined) {
       if (this.#trusted === undefined) return null;
       throw denied('the peer cannot prove its key: upgrade Skein there');

@@ -18,7 +18,11 @@ export const CLOUD_EVENT = 0x7b;
  * Message types that get the local time on arrival. Like sync protocol messages, they are never stored or retried, so their age
  * does not matter.
  */
-const RESTAMPED_TYPES: ReadonlySet<string> = new Set([memory.SnapshotIntent.type, memory.SnapshotEvent.type, memory.HeadsState.type]);
+const RESTAMPED_TYPES: ReadonlySet<string> = new Set([
+  memory.SnapshotIntent.type,
+  memory.SnapshotEvent.type,
+  memory.HeadsState.type,
+]);
 
 export interface Route {
   /** This memory's address. */

@@ -226,7 +226,9 @@ async function handshake(
     const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
     const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
     if (exchange === null) channel.sendLine(mine);
-    const theirs = (await (exchange?.({ ...mine, secret }) ?? channel.readLine(1))) as (Offered & Pick<Greeting, 'secret'>) | null;
+    const theirs = (await (exchange?.({ ...mine, secret }) ?? channel.readLine(1))) as
+      | (Offered & Pick<Greeting, 'secret'>)
+      | null;
     if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string'))
       throw new Error('the peer sent an invalid list of scopes');
     return {
@@ -322,7 +324,10 @@ function receivedIn(states: readonly PeerState[], peer: string, scope: string): 
 }
 
 /** Completes the results with the number of open conflicts and the cause of any failure. */
-async function withDiagnostics(memory: SyncedMemory, results: readonly memorySync.Synced[]): Promise<readonly memorySync.Synced[]> {
+async function withDiagnostics(
+  memory: SyncedMemory,
+  results: readonly memorySync.Synced[],
+): Promise<readonly memorySync.Synced[]> {
   if (results.length === 0) return results;
   const [problems, open] = [await memory.troubles(), await memory.conflicts()];
   return results.map((result) => {

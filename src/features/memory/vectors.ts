@@ -9,7 +9,14 @@ import { withAncestors } from '../../core/protocol/halt-order.ts';
 import { HaltRegister } from '../../runtime/embedded/index.ts';
 import { embedderOptions } from './embedding-options.ts';
 import { MemoryRefused } from './errors.ts';
-import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, VectorTracker, type VectorTrackerOptions } from './io/index.ts';
+import {
+  Embedder,
+  type EmbeddingStatus,
+  SemanticIndex,
+  type Similar,
+  VectorTracker,
+  type VectorTrackerOptions,
+} from './io/index.ts';
 import type { MemoryOptions } from './options.ts';
 
 export class Vectors {

@@ -53,7 +53,7 @@ function snapshotPath(home: string, started: number): string {
 }
 
 export function saveSnapshotSync(home: string, started: number, snapshot: AgentSnapshot): void {
-  writeFileAtomically(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`);
+  writePrivateFile(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`);
 }
 
 /** The asynchronous form of `saveSnapshotSync`, which does not block the event loop of a running mesh. */
@@ -77,7 +77,7 @@ export function writeBackup(
   const body = gzipSync(JSON.stringify({ at: Date.now(), started, records, snapshot } satisfies Body));
   const sha256 = createHash('sha256').update(body).digest('hex');
   const head = `${JSON.stringify({ schema: 'skein.mesh-backup.v1', sha256, bytes: body.length })}\n`;
-  writeFileAtomically(file, Buffer.concat([Buffer.from(head), body]));
+  writePrivateFile(file, Buffer.concat([Buffer.from(head), body]));
   return { file, bytes: head.length + body.length, records: records.length, agents: snapshot.agents, sha256 };
 }
 
@@ -123,7 +123,7 @@ function readBackup(file: string): Outcome<Body & { readonly sha256: string; rea
   return { ok: true, value: { ...read, sha256, bytes: bytes.length } };
 }
 
-function writeFileAtomically(path: string, content: string | Uint8Array): void {
+function writePrivateFile(path: string, content: string | Uint8Array): void {
   mkdirSync(dirname(path), { recursive: true });
   writeAtomicSync(path, content, { flush: true, mode: 0o600 });
 }

@@ -150,7 +150,16 @@ export class Desk {
 }
 
 /** The command line equivalent to a request. */
-function formatCommandLine({ verb, text, target, capability, sample, strategy, stages, count: number }: MeshCommandRequest): string {
+function formatCommandLine({
+  verb,
+  text,
+  target,
+  capability,
+  sample,
+  strategy,
+  stages,
+  count: number,
+}: MeshCommandRequest): string {
   const quotedText = text === undefined ? '' : ` "${text}"`;
   if (verb === 'say') return `skein mesh${quotedText}`;
   const prefix = MESH_SUBCOMMANDS.has(verb) ? 'mesh ' : '';
@@ -161,7 +170,8 @@ function formatCommandLine({ verb, text, target, capability, sample, strategy, s
       : ['broadcast', 'ask', 'delegate'].includes(verb)
         ? ` --to ${target}`
         : ` ${target}`;
-  const capabilityArg = capability === undefined ? '' : /^(ex|in)clude$/.test(verb) ? ` ${capability}` : ` --capability ${capability}`;
+  const capabilityArg =
+    capability === undefined ? '' : /^(ex|in)clude$/.test(verb) ? ` ${capability}` : ` --capability ${capability}`;
   const strategyArgs = `${strategy === undefined ? '' : ` --strategy ${strategy}`}${stages === undefined ? '' : ` --stages ${stages.join(',')}`}`;
   return `skein ${prefix}${verb}${quotedText}${countArg}${targetArg}${capabilityArg}${sample === undefined ? '' : ` --sample ${sample}`}${strategyArgs}`;
 }

@@ -35,7 +35,9 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
     if (request.verb === 'down') {
       setImmediate(onDown);
       const text =
-        commands === null ? 'the mesh will stop as soon as it has finished starting' : 'stopping the mesh; its saved state is kept';
+        commands === null
+          ? 'the mesh will stop as soon as it has finished starting'
+          : 'stopping the mesh; its saved state is kept';
       return { ok: true, answer: { ok: true, says: [{ text }] } satisfies MeshCommandReply };
     }
     if (commands === null)

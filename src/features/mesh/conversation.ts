@@ -75,7 +75,11 @@ export class Conversation {
   }
 
   /** Returns the answer, or the confirmed action. */
-  async #interpret(text: string, reading: Reading, tightens: boolean): Promise<MeshCommandReply | (() => Promise<MeshCommandReply>)> {
+  async #interpret(
+    text: string,
+    reading: Reading,
+    tightens: boolean,
+  ): Promise<MeshCommandReply | (() => Promise<MeshCommandReply>)> {
     const pending = this.#current;
     this.#pending = null; // only the next sentence can confirm a plan
     if (reading.kind === 'no') return { ok: true, says: [{ text: 'no action taken', tone: 'dim' }] };

@@ -164,7 +164,9 @@ export function arrivalLines({ result, picture, timed }: Told): readonly Line[] 
   const invited = sum(result, (phase) => phase.invited);
   const { committed, inWindow, windowMs, offUs, target, at, conflicts } = picture;
   const rejected: Line[] =
-    conflicts === 0 ? [] : [{ text: `${pluralize(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``, tone: 'conflict' }];
+    conflicts === 0
+      ? []
+      : [{ text: `${pluralize(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``, tone: 'conflict' }];
   if (!timed) {
     const done = sum(result, (phase) => phase.committed);
     const text = `${count(done)} of ${count(invited)} received it in ${formatDuration(result.took_ms)} (${percent(done, invited)})`;
@@ -233,7 +235,8 @@ export function kpiLines(kpis: Kpis): readonly Line[] {
 export function agentLines(row: AgentStatus): readonly Line[] {
   const { agent, agentClass, cluster, sector, state, impedanceMs, impedanceScore, forwardMs, reverseMs, serviceMs } = row;
   const { queueDepth, reliability, skills, anomalies, clock, context, observations } = row;
-  const reliabilityText = reliability === null ? 'no requests in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
+  const reliabilityText =
+    reliability === null ? 'no requests in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
   return [
     { text: `agent ${agent}, class ${agentClass}, cluster ${cluster}, sector ${sector}: ${state}`, tone: 'strong' },
     {

@@ -103,7 +103,9 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
     return { name, value: `${value.toFixed(2)} %`, target, met: isUpperLimit ? value <= least : value >= least };
   };
   // The latency and cost targets apply to mesh-wide operations with one phase and an automatic T.
-  const meshWide = operations.filter(({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1);
+  const meshWide = operations.filter(
+    ({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1,
+  );
   const span = (name: string, values: readonly number[], most: number): Kpi => {
     const value = values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(0.95 * values.length))];
     const target = `<= ${most.toLocaleString('en')} ms`;

@@ -69,7 +69,9 @@ export class MeshPrograms {
     const spending = (this.#spending = new Spending(Object.values(options.programs), options.limits));
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), spending.meter.account];
-      const result = await (await this.#connected()).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+      const result = await (
+        await this.#connected()
+      ).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
       if (result.over !== undefined && result.retryable === true) spending.meter.reduceConcurrency();
       return result;
     };
@@ -165,7 +167,8 @@ export class MeshPrograms {
     if (typeof done === 'string') return refused(done);
     const { exitCode, ended, over, tail, cost } = done;
     const ok = ended === 'exit' && exitCode === 0;
-    const why = over !== undefined ? this.#spending.describeLimit(over) : ended === 'exit' ? `exited with code ${exitCode}` : ended;
+    const why =
+      over !== undefined ? this.#spending.describeLimit(over) : ended === 'exit' ? `exited with code ${exitCode}` : ended;
     const isOthers = over !== undefined && over.scope !== 'attempt';
     return { result: { ok, answer: ok ? tail : `${why}: ${tail}`, cost }, isOthers };
   };

@@ -1,2 +1,2 @@
 /** The model proxy: one address in front of several model servers, with cache-aware routing. */
-export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './open.ts';
+export { type ModelServers, type ModelsOptions, openModels } from './open.ts';

@@ -87,7 +87,16 @@ export async function openModels(options: ModelsOptions): Promise<ModelServers> 
   // Loaded on use, because every program that imports the package root loads this file.
   const [{ hashPromptBlocks, Router }, { serveModels }] = await Promise.all([import('./core/index.ts'), import('./io/index.ts')]);
   const routing = new Router<ModelCall>({ servers: servers.length, atOnce, cacheBlocks: CACHE_BLOCKS, waitingMax: WAITING_MAX });
-  const proxy = await serveModels({ servers, routing, blocksOf: hashPromptBlocks, metrics: new Metrics(), port, host, lookMs, kv });
+  const proxy = await serveModels({
+    servers,
+    routing,
+    blocksOf: hashPromptBlocks,
+    metrics: new Metrics(),
+    port,
+    host,
+    lookMs,
+    kv,
+  });
   return {
     address: proxy.address,
     waiting: () => routing.waiting,

@@ -91,13 +91,21 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     'work.agent': (payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
       const scoped = withHaltScopes(agentScopes(payload.agent), io);
-      const confined = confineWithGoalAccess(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv);
+      const confined = confineWithGoalAccess(
+        payload.task.id,
+        payload,
+        scoped,
+        payload.agent.only === null ? [] : payload.agent.argv,
+      );
       return usingCheckout(payload.workspace, () => agent(payload, confined));
     },
     'work.take': (payload, io) =>
       usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),
     'work.vet': (payload, io) =>
-      vetActivity(probeNeeds(payload.repository))(payload, confineWithGoalAccess(payload.task.id, payload, io, payload.task.judge)),
+      vetActivity(probeNeeds(payload.repository))(
+        payload,
+        confineWithGoalAccess(payload.task.id, payload, io, payload.task.judge),
+      ),
     'work.probe': (payload, io) =>
       probeActivity(probeNeeds(payload.repository))(
         payload,

@@ -42,7 +42,6 @@ export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';
 export {
   parseEntryBody,
-  changedOutcomes,
   journalGaps,
   readRunLogs,
   outcomeId,
@@ -60,7 +59,15 @@ export { keepHistory, listAgents, resetAgent, loadStandings, withReputations } f
 export { HALF_LIFE_DAYS, WEIGHTS } from './history/reputation/score.ts';
 export type { AgentList, AgentProfile } from './history/reputation/types.ts';
 export { keepLessons } from './history/skills/lessons.ts';
-export { acceptSkill, listSkills, readSkill, rejectSkill, type Skill, SKILLS_DIRECTORY, skillSite } from './history/skills/proposals.ts';
+export {
+  acceptSkill,
+  listSkills,
+  readSkill,
+  rejectSkill,
+  type Skill,
+  SKILLS_DIRECTORY,
+  skillSite,
+} from './history/skills/proposals.ts';
 export { runHostIdentity } from './work-host.ts';
 export { unavailableNote, prepare } from './plan/prepare.ts';
 export { freeBytesAt, diskSpaceProblem, directorySize } from './plan/disk-space.ts';
@@ -72,8 +79,8 @@ export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
 export { runGauges } from './gauges.ts';
 export { workFor } from './agents/remote/worker.ts';
 export { estimateParallelism } from './plan/swarm.ts';
-export { rehearse, type Rehearsal, type RehearsalResult, type AtLeast, type Spread } from './plan/rehearse.ts';
-export { REHEARSAL_MODEL, type RehearsalModel } from './plan/rehearsal-model.ts';
+export { rehearse, type Rehearsal } from './plan/rehearse.ts';
+export { REHEARSAL_MODEL } from './plan/rehearsal-model.ts';
 export { attemptSocket, callMemoryTool, serveMemoryTools } from './agents/context/attempt-memory.ts';
 export { learnLeftovers, learnPending } from './agents/context/learn-pending.ts';
 export { runsThatUsed } from './agents/context/pending-memories.ts';

@@ -139,7 +139,9 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     /** A process that is killed because the run's shared memory limit was reached is retried with lower concurrency. */
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), meter.account];
-      const result = await (await connected.promise).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+      const result = await (
+        await connected.promise
+      ).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
       if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
       return result;
     };
@@ -155,7 +157,14 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       if (started === null) {
         const { spec } = requireView(host).run;
         const inside = goalServiceExec(exec, repository, places, run);
-        started = createServices({ repository, run, specs: spec.services, sandbox: spec.sandbox, exec: inside, env: process.env });
+        started = createServices({
+          repository,
+          run,
+          specs: spec.services,
+          sandbox: spec.sandbox,
+          exec: inside,
+          env: process.env,
+        });
       }
       return started;
     };
@@ -196,8 +205,11 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       table: gateActivities(
         connected.promise,
         repository,
-        withRemoteAgents(local, machines, { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged }, (table) =>
-          withAgentSlots(table, staged, onWait),
+        withRemoteAgents(
+          local,
+          machines,
+          { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged },
+          (table) => withAgentSlots(table, staged, onWait),
         ),
         memory.withObjections(reviewerActivity(local)),
       ),
@@ -346,7 +358,12 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
  * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
  * stored.
  */
-function gateActivities(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
+function gateActivities(
+  ready: Promise<unknown>,
+  repository: string,
+  table: WorkTable,
+  review: ActivityTable[string],
+): ActivityTable {
   const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
     const perform = run as ActivityFunction<unknown, unknown>;
     return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform({ ...(payload as object), repository }, io))];

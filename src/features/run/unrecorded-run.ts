@@ -62,7 +62,12 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
   const meter = new Meter(run, limits, {});
   const pure = createPureThread();
   const exec: ActivityIo['exec'] = (argv, execOptions) =>
-    supervisor.exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts: [...(execOptions.accounts ?? []), meter.account] });
+    supervisor.exec(
+      argv,
+      execOptions.plumbing === true
+        ? execOptions
+        : { ...execOptions, accounts: [...(execOptions.accounts ?? []), meter.account] },
+    );
   const noServices = createServices({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
   return {
     table: createWorkActivities({ ...given, places, pure, services: () => noServices, say: () => {}, meter }),

@@ -7,7 +7,13 @@ import { existsSync } from 'node:fs';
 import { work } from '../../core/contracts/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Telemetry } from '../../core/ports/index.ts';
-import { type ActivitiesOptions, type HaltRegister, readStoreStatus, type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
+import {
+  type ActivitiesOptions,
+  type HaltRegister,
+  readStoreStatus,
+  type Places,
+  repositoryPlaces,
+} from '../../runtime/embedded/index.ts';
 import { WorkActor } from './core/work-actor.ts';
 import { openHost, type OpenHost } from '../../platform/open-host.ts';
 import { RunProjection } from './projection.ts';

@@ -6,20 +6,15 @@ export { capabilityOf, offer } from './offer.ts';
 export { openShard } from './open.ts';
 export { resolveShardSettings as checkShardOptions } from './options.ts';
 export type { Shard } from './types.ts';
-export { SharedStateLimitError } from './shared-state.ts';
 export type {
-  Entity,
   EntityFilter,
   HealthOptions,
   NeedAnswer,
   NeedFailureCode,
-  NeedOptions,
   Offer,
   ShardActivation,
   ShardDefinition,
   ShardOptions,
-  ShardPlan,
   ShardWork,
   ShareOptions,
-  WorkHandler,
 } from './types.ts';

@@ -23,7 +23,14 @@ import type { OpenHost } from '../../platform/open-host.ts';
 import { type Contract, isContract } from '../../core/protocol/index.ts';
 import type { Activation } from './activation.ts';
 import type { Callbacks } from './callbacks.ts';
-import { requestChecksum, ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';
+import {
+  requestChecksum,
+  ENTITY_CHARS_MAX,
+  type FleetView,
+  HEALTH_NODE,
+  type HealthNode,
+  type HealthStatus,
+} from './core/index.ts';
 import type { Helpers } from './autoscaling.ts';
 import { capabilityOf, validateReceived } from './offer.ts';
 import { aCapability, anEntityType, anId, FILTER_RULES, HEALTH_RULES, NEED_RULES, SHARE_RULES } from './options.ts';
@@ -129,7 +136,11 @@ export class OpenShard implements Shard {
     const result = await values.load(end.result);
     const expected = contract?.result ?? null;
     try {
-      return { ok: true, result: expected === null ? result : validateReceived(expected, result, `the result of ${named}`), by: end.by };
+      return {
+        ok: true,
+        result: expected === null ? result : validateReceived(expected, result, `the result of ${named}`),
+        by: end.by,
+      };
     } catch (error) {
       return { ok: false, code: 'rejected', detail: errorMessage(error) };
     }
@@ -251,7 +262,9 @@ export class OpenShard implements Shard {
       ...(correlation !== undefined && isId(correlation) ? { correlation } : {}),
     };
     this.#parts.activation.refresh();
-    const answer = (await this.#sendToActor(fleet.AskIntent, request, envelopeFields).catch(ignoreClosed)) as AskAnswer | undefined;
+    const answer = (await this.#sendToActor(fleet.AskIntent, request, envelopeFields).catch(ignoreClosed)) as
+      | AskAnswer
+      | undefined;
     if (answer === undefined) return { refused: this.#pendingDetail };
     if (answer.message === id) return answer;
     if (answer.id === undefined) return this.#ask(request, `after ${answer.message}`);
@@ -264,7 +277,8 @@ export class OpenShard implements Shard {
   }
 
   async #drainAndClose(): Promise<void> {
-    for (const until = Date.now() + OUTBOX_DRAIN_MS; Date.now() < until && (await this.#hasPendingMessages());) await after(POLL_MS);
+    for (const until = Date.now() + OUTBOX_DRAIN_MS; Date.now() < until && (await this.#hasPendingMessages());)
+      await after(POLL_MS);
     await this.close();
   }
 

@@ -113,7 +113,12 @@ async function callHandler(
  * slower than the handover of a claim, so each holder leaves the entity's version vector in the coordination store, under
  * `said/<entity>`, for the next one to wait for.
  */
-async function afterEarlierUpdates<T>(entity: string, register: Register, state: SharedState, act: () => T | Promise<T>): Promise<T> {
+async function afterEarlierUpdates<T>(
+  entity: string,
+  register: Register,
+  state: SharedState,
+  act: () => T | Promise<T>,
+): Promise<T> {
   const key = `said/${entity}`;
   const stored = await new Promise<Registered | null>((resolve, reject) =>
     register.read(key, (error, entry) => (error === null ? resolve(entry) : reject(error))),

@@ -1,7 +1,6 @@
 /** Seeded simulations behind `skein simulate`. */
 export {
   type FaultClass,
-  type FleetOptions,
   type FleetRequest,
   shrinkSeed,
   type SimulatedFailure,

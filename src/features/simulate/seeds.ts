@@ -50,7 +50,8 @@ export function simulatedCode(): string {
   for (const modulePath of SIMULATED_MODULES) {
     const directory = new URL(`../../${modulePath}/`, import.meta.url);
     for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted())
-      if (/(?<!\.test|\.d)\.[jt]s$/.test(name)) hash.update(`${modulePath}/${name}\n`).update(readFileSync(new URL(name, directory)));
+      if (/(?<!\.test|\.d)\.[jt]s$/.test(name))
+        hash.update(`${modulePath}/${name}\n`).update(readFileSync(new URL(name, directory)));
   }
   return hash.digest('hex').slice(0, 12);
 }

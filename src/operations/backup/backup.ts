@@ -107,7 +107,8 @@ export async function backUp(repository: string, options: BackupOptions): Promis
 function clearStagings(home: string): void {
   for (const name of readdirSync(home)) {
     const pid = Number(/^backup-(\d+)$/.exec(name)?.[1] ?? 0);
-    if (pid > 0 && (pid === process.pid || readProcessIdentity(pid) === null)) rmSync(join(home, name), { recursive: true, force: true });
+    if (pid > 0 && (pid === process.pid || readProcessIdentity(pid) === null))
+      rmSync(join(home, name), { recursive: true, force: true });
   }
 }
 
@@ -275,7 +276,8 @@ class Backup {
     const staged = this.#stageOrLeaveOut(path);
     if (staged === null) return null;
     // A restore finds each ledger by its name. A store that never finished opening has no ledger, and is skipped silently.
-    if (name === undefined) return readStoreStatus(staged) === null ? null : this.#leaveOut(path, 'the store has no known ledger');
+    if (name === undefined)
+      return readStoreStatus(staged) === null ? null : this.#leaveOut(path, 'the store has no known ledger');
     // Verifying a run or a fleet needs its blobs. They never change, so link to them instead of staging them.
     if (/^(?:run|host\/flow)\//.test(name))
       symlinkSync(join(this.#places.home, blobDirectory(path)), join(dirname(staged), 'blobs'));

@@ -35,8 +35,26 @@ import {
   repositoryPlaces,
 } from '../../runtime/embedded/index.ts';
 import { syncPath, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
-import { findCheckedOutRef, type GitIo, isOwnRef, writeRefText, readRefText, ownRefs, RESTORING_REF, setOwnRefs, unbundle } from '../../features/run/workspace/io/index.ts';
-import { Archive, ArchiveError, prepareRestoredDatabase, flushDirectory, type StateFile, partKind, listStateFiles } from './io/index.ts';
+import {
+  findCheckedOutRef,
+  type GitIo,
+  isOwnRef,
+  writeRefText,
+  readRefText,
+  ownRefs,
+  RESTORING_REF,
+  setOwnRefs,
+  unbundle,
+} from '../../features/run/workspace/io/index.ts';
+import {
+  Archive,
+  ArchiveError,
+  prepareRestoredDatabase,
+  flushTree,
+  type StateFile,
+  partKind,
+  listStateFiles,
+} from './io/index.ts';
 import { BUNDLE, type BackupManifest, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
@@ -274,7 +292,8 @@ function previousStatePath({ top, home }: BackupSite): string | null {
     const next = join(restoreStagingPath(home), path);
     return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
   };
-  if (!listStateFiles(places.home).some((part) => isUserData(part) || isLost(part)) && hasNoActiveHalts(new Halts(places))) return null;
+  if (!listStateFiles(places.home).some((part) => isUserData(part) || isLost(part)) && hasNoActiveHalts(new Halts(places)))
+    return null;
   return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
 
@@ -354,7 +373,13 @@ class Restore {
   readonly #manifest: BackupManifest;
   readonly #options: RestoreOptions;
 
-  constructor({ top, home: target }: BackupSite, home: string, archive: Archive, manifest: BackupManifest, options: RestoreOptions) {
+  constructor(
+    { top, home: target }: BackupSite,
+    home: string,
+    archive: Archive,
+    manifest: BackupManifest,
+    options: RestoreOptions,
+  ) {
     this.#top = top;
     this.#target = target;
     this.#home = home;
@@ -381,7 +406,7 @@ class Restore {
     this.#keepHalts();
     this.#keepErasures();
     const id = `${sha256}/${life}/${process.pid}`;
-    await flushDirectory(this.#home);
+    await flushTree(this.#home);
     writeFileSync(join(this.#home, RESTORE_MARKER), id, { flush: true });
     return id;
   }
@@ -405,7 +430,8 @@ class Restore {
     }
     const known = new Set(before.map(({ name }) => name));
     const unexpected = ledgers.find(({ name }) => !known.has(name));
-    if (unexpected !== undefined) throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
+    if (unexpected !== undefined)
+      throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
     // A ledger that was already missing at backup time is not an error.
     const wrong = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
     if (wrong !== undefined) throw new ArchiveError(wrong);
@@ -431,7 +457,12 @@ class Restore {
     const { keys } = this.#manifest;
     if (keys === null) throw new Refused('missing', 'there are no keys in this backup', [], 'skein restore FILE, without --keys');
     const sealed = await this.#archive.read(KEYS);
-    const opened = openAtRest(deriveMasterKey(passphrase, `backup ${keys}`), sealed.subarray(0, 12), utf8(KEYS), sealed.subarray(12));
+    const opened = openAtRest(
+      deriveMasterKey(passphrase, `backup ${keys}`),
+      sealed.subarray(0, 12),
+      utf8(KEYS),
+      sealed.subarray(12),
+    );
     if (opened === null)
       throw new Refused(
         'missing',

@@ -24,15 +24,7 @@ export interface CodingAgent extends Agent {
 const LONG_RETRY: StepOptions = { maxAttempts: 10_000, backoff: { initialMs: 1000, maxMs: 60_000 } };
 const CRASHES_MAX = 20;
 
-/**
- * Defines an agent that works on coding tasks in a repository, under the budget, policy and halts of its fleet.
- *
- * @throws InvalidOptionError if an option is unknown or invalid.
- * @example
- * const coder = codingAgent('coder', { repository: '.', agent: 'claude', maxCostUsd: 5 });
- * // In a handler of the same fleet:
- * const verdict = await ctx.call(coder.contract, { task: 'ticket-12', title: 'Fix the date parser' });
- */
+/** Implements the public `codingAgent`, which `src/coding-agents.ts` documents. */
 export function codingAgent(name: string, options: CodingAgentOptions): CodingAgent {
   checkArgument('codingAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]{0,63}$/, 'lower-case letters, digits and hyphens'));
   checkOptions<CodingAgentOptions>(`coding agent ${name}`, options, RULES);

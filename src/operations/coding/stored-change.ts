@@ -32,7 +32,9 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
   const patches = (await allPatches(repository, about.commit, listed.value)) ?? [];
   // Keep the smallest patches first, so that a lock file does not displace the code.
   const kept = new Map(
-    [...patches.entries()].toSorted(([, a], [, b]) => a.length - b.length).filter(([, patch]) => (charsLeft -= patch.length) >= 0),
+    [...patches.entries()]
+      .toSorted(([, a], [, b]) => a.length - b.length)
+      .filter(([, patch]) => (charsLeft -= patch.length) >= 0),
   );
   const omitted = `a fleet stores at most ${CHARS_MAX.toLocaleString('en')} characters of a change`;
   return {

@@ -77,7 +77,8 @@ export class CodingTask {
       let found = await this.#find();
       if (found !== null && (await this.#approve(found))) found = await this.#find();
       const pushed = await this.#remoteTip();
-      if ((await this.#nextSession(found, pushed)) === null) return found === null ? this.#state.verdict! : this.#conclude(found, pushed);
+      if ((await this.#nextSession(found, pushed)) === null)
+        return found === null ? this.#state.verdict! : this.#conclude(found, pushed);
       return { usd: Math.max(0, (await this.#workplace.request()).costMax - totalCost(this.#state)) / 1e6 };
     });
   }
@@ -123,7 +124,12 @@ export class CodingTask {
       const { remote } = this.#workplace;
       const { branch, deleteBranch } = this.#request;
       const { pushed, conversation, runId, running } = this.#state;
-      if (deleteBranch === true && pushed !== undefined && pushed.branch === branch && (await this.#remoteTip()) === pushed.commit)
+      if (
+        deleteBranch === true &&
+        pushed !== undefined &&
+        pushed.branch === branch &&
+        (await this.#remoteTip()) === pushed.commit
+      )
         await remote.delete(branch, pushed.commit, this.#signal);
       for (const { run, id } of this.#workplace.runsForConversation(conversation)) await this.#drop(run, id);
       if (pushed !== undefined) await remote.untrack(pushed.branch);
@@ -183,7 +189,8 @@ export class CodingTask {
   async #readAndCount(run: string, id: string): Promise<RunView | null> {
     const read = await this.#runs.read(run);
     // A crash can also leave a store without its tables.
-    if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#workplace.places, run)?.calls === undefined)) return null;
+    if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#workplace.places, run)?.calls === undefined))
+      return null;
     const { view, state } = orFail(read);
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
     if (id === this.#state.runId) await this.#record(view, costSoFar(view));
@@ -291,7 +298,9 @@ export class CodingTask {
     await this.#save({ ...fresh, ...pushesFlag, earlier, call: this.#callRecord(), isContinued: from !== null }, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
-      await this.#runs.start(prepared, { caller: { agent: this.#workplace.name, task, conversation, id: runId!, ...this.#cluster } }),
+      await this.#runs.start(prepared, {
+        caller: { agent: this.#workplace.name, task, conversation, id: runId!, ...this.#cluster },
+      }),
     );
     // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.
     if (mergesInto !== undefined) live.drain();
@@ -300,7 +309,10 @@ export class CodingTask {
 
   async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
     if (options.id.startsWith('pushed-')) await this.#save({ ...this.#state, hasPushes: true });
-    const { resumed } = await this.#unwrapOrRetry(run, await this.#runs.merge(run, commit, { ...options, by: this.#workplace.name }));
+    const { resumed } = await this.#unwrapOrRetry(
+      run,
+      await this.#runs.merge(run, commit, { ...options, by: this.#workplace.name }),
+    );
     // If the process crashes before this is stored, the run recognizes the repeated merge by its id.
     const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
     if (resumed === null) await this.#save(state);

@@ -43,7 +43,8 @@ export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'cos
     return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? lastMessage };
   if (state === 'held')
     return { ...common, state, message: needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n') };
-  const limit = run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(run.spec.limits.costMax ?? 0)} is spent` : '';
+  const limit =
+    run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(run.spec.limits.costMax ?? 0)} is spent` : '';
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
   return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
 }

@@ -48,7 +48,9 @@ export class Workplace {
       all: (flag) => (flag === 'agent' ? [agent].flat() : []),
     };
     const file = orFail(await skeinFile(repository));
-    const configured = orFail(buildRunRequest(repository, flags, process.env, file, orFail(resolveSettings(flags, process.env, file))));
+    const configured = orFail(
+      buildRunRequest(repository, flags, process.env, file, orFail(resolveSettings(flags, process.env, file))),
+    );
     const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
     const request = { ...directory, ...configured, ...overrides };
     return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
-import { readDeadLetters, retryOrDropLetter } from '../../platform/dead-letters.ts';
+import { readDeadLetterRecords, retryOrDropLetter } from '../../platform/dead-letters.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
@@ -21,7 +21,7 @@ export async function openLetters(directory: Directory, { host, isWord }: Letter
   const hosts = [...listed.hosts, ...(isWord ? [] : runStore(home, host))].flatMap(({ label, store }) => {
     if (label !== (host ?? label) || moved.some((name) => label === FLOW_HOST + name)) return [];
     try {
-      return [letterStore(home, label, store, readDeadLetters(store))];
+      return [letterStore(home, label, store, readDeadLetterRecords(store))];
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       unreadable.push(`the dead letters of ${label} cannot be read: ${error.message}`);

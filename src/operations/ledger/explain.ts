@@ -9,7 +9,14 @@ import { type Places, readStore, verifyLedger } from '../../runtime/embedded/ind
 import { refuse } from '../../platform/problem.ts';
 import { readCaller } from '../../features/run/caller.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
-import { parseEntryBody, journalGaps, readRunLogs, outcomeId, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/history/run-logs.ts';
+import {
+  parseEntryBody,
+  journalGaps,
+  readRunLogs,
+  outcomeId,
+  refuseIncompleteJournal,
+  refuseLedgerMismatch,
+} from '../../features/run/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
 import { LINES_MAX } from './explain-message.ts';
 import { inputLine } from './input-text.ts';
@@ -81,7 +88,9 @@ function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<Exp
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };
 }
 
-function* journalInputs(incarnations: readonly JournaledIncarnation[]): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
+function* journalInputs(
+  incarnations: readonly JournaledIncarnation[],
+): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
   for (const { commits, incarnation } of incarnations)
     for (const { inputs, sequence } of commits) for (const input of inputs) yield { ...input, incarnation, commit: sequence };
 }

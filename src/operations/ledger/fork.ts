@@ -14,7 +14,13 @@ import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
 import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/run/history/verify-records.ts';
 import { rebuildRunRecords } from '../../features/run/history/rebuilt-run.ts';
-import { journalGaps, isOfEarlierVersion, readRunLogs, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/history/run-logs.ts';
+import {
+  journalGaps,
+  isOfEarlierVersion,
+  readRunLogs,
+  refuseIncompleteJournal,
+  refuseLedgerMismatch,
+} from '../../features/run/history/run-logs.ts';
 import { replayRunSession } from '../../features/run/history/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { runHostIdentity } from '../../features/run/work-host.ts';
@@ -43,7 +49,8 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   const { incarnation, commit } = header;
   const incarnationLog = lives.find((one) => one.incarnation === incarnation);
   const gaps = journalGaps(logs, incarnation);
-  if (incarnationLog === undefined || incarnationLog.records === null || gaps.length > 0) return refuseIncompleteJournal(run, 'forked', gaps);
+  if (incarnationLog === undefined || incarnationLog.records === null || gaps.length > 0)
+    return refuseIncompleteJournal(run, 'forked', gaps);
   const state = recordsAfter(incarnationLog, commit);
   // Check the session's initial records against the end of the previous session, for which the ledger has a hash of all records.
   const opening = headers.findIndex((one) => one.incarnation === incarnation);
@@ -109,7 +116,8 @@ function findReplayMismatch(
   const earlier = lives.slice(0, -1);
   if (earlier.length === 0 || hasRecordsHash(entries.slice(0, opening))) return null;
   const [left, found] = [recordsAfter(earlier.at(-1)!), incarnationLog.records!].map((records) => serializeRunRecords(records));
-  if (left !== found) return `session ${incarnationLog.incarnation} did not start with the records that the previous session left`;
+  if (left !== found)
+    return `session ${incarnationLog.incarnation} did not start with the records that the previous session left`;
   return findReplayMismatch(repository, run, earlier, entries);
 }
 
@@ -171,7 +179,9 @@ function runRenamer(places: Places, repository: string, from: string, run: strin
   ];
   const rename = (value: Json): Json => {
     if (typeof value === 'string') {
-      const start = prefixes.find(([before]) => value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`));
+      const start = prefixes.find(
+        ([before]) => value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`),
+      );
       return start === undefined ? value : start[1] + value.slice(start[0].length);
     }
     if (Array.isArray(value)) return (value as readonly Json[]).map(rename);

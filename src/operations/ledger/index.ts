@@ -9,7 +9,7 @@ export { type ClusterLedgers, proveInCluster, verifyCluster } from './verify-clu
 export { explainInCluster, pruneCluster } from './cluster.ts';
 export { clusterLedgers, type LedgerSource, localLedgers } from './sources.ts';
 export { parseEntryBody, type ReadEntry, readEntry, searchLedgers } from './search.ts';
-export { parsePolicyDecision, type LedgerDecision } from './policy-decisions.ts';
+export { parsePolicyDecision } from './policy-decisions.ts';
 export { formatEntry } from './entry-text.ts';
 export type { Citation, Counted, EventKind, HaltAccount, Period, Postmortem } from './postmortem/types.ts';
 export { localPostmortem } from './postmortem/local.ts';

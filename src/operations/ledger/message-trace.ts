@@ -157,7 +157,9 @@ export class Trace {
       cause,
       message: typeof named === 'string' && /^[0-9a-f]{32}$/.test(named) ? named : null,
       outcome:
-        kind === 'activity.outcome' ? { step: `${host} ${outcomeId(incarnation, commit, key)}`, key, hash: body['outcome'] } : null,
+        kind === 'activity.outcome'
+          ? { step: `${host} ${outcomeId(incarnation, commit, key)}`, key, hash: body['outcome'] }
+          : null,
       line: {
         entry: entry.index,
         at,

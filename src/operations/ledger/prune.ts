@@ -113,7 +113,12 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
     const isLive = live || readStoreStatus(path)?.opened?.alive === true;
     const blobsBefore = isLive ? Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN) : before;
     const swept = await onPruneThread<SweptBlobs>({ kind: 'blobs', path, before: blobsBefore, assume: dryRun ? record : null });
-    return { ...report, note, blobs: swept.blobs, freedBytes: Math.max(0, dryRun ? bytes : size - storeBytes(path)) + swept.bytes };
+    return {
+      ...report,
+      note,
+      blobs: swept.blobs,
+      freedBytes: Math.max(0, dryRun ? bytes : size - storeBytes(path)) + swept.bytes,
+    };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return { ...report, error: error.message };

@@ -69,7 +69,9 @@ export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> 
       },
       prove: (index) => proveStoredEntry(head.database, head, index),
     })),
-    ...unreached.flatMap((region) => Array.from(unreachedLedgers([region]), (name) => unreadableSource(name, true, region.problem))),
+    ...unreached.flatMap((region) =>
+      Array.from(unreachedLedgers([region]), (name) => unreadableSource(name, true, region.problem)),
+    ),
   ];
 }
 

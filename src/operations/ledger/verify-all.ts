@@ -34,7 +34,9 @@ export const MISSING_LEDGER_TEXT = 'was countersigned but is missing';
  */
 export function verifyAllLedgers(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
   const reading = readWitness(places.witness);
-  const findings = [...checkCombinedRoot(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness')];
+  const findings = [
+    ...checkCombinedRoot(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness'),
+  ];
   const known = new Map(reading?.logs.map(({ name, origin }) => [name, origin]));
   const saved = new Map<string, string>(); // saved checkpoints by ledger origin; a ledger without one is newer
   if (against !== null) {
@@ -58,7 +60,8 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
   findings.push(...gone.map((name) => `the ledger of ${name} ${MISSING_LEDGER_TEXT}`));
   // Names are not signed, and a name resolves to only one file, so a duplicate name would hide a missing ledger.
   for (const { name, origin } of reading?.logs ?? [])
-    if (known.get(name) !== origin) findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
+    if (known.get(name) !== origin)
+      findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
   const ledgers = [...stores].map(([name, store]) => {
     const own = saved.get(known.get(name) ?? '');
     return verifyNamedLedger(places, name, store, own === undefined ? {} : { against: own });
@@ -71,7 +74,12 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
 }
 
 /** Verifies one ledger against the witness in `places`. A store error becomes a failed result. */
-export function verifyNamedLedger(places: Places, name: string, store: string, saved: VerifyOptions = {}): FleetLedgers['ledgers'][number] {
+export function verifyNamedLedger(
+  places: Places,
+  name: string,
+  store: string,
+  saved: VerifyOptions = {},
+): FleetLedgers['ledgers'][number] {
   try {
     const verify = name.startsWith('run/') ? verifyRun : verifyLedger;
     const { sound, entries, witnessed, findings, journal }: LedgerReport = verify(store, {

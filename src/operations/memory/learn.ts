@@ -32,7 +32,12 @@ export async function learnIn(target: MemoryTarget, statement: Statement, named:
     throw memoryFailure(error);
   });
   if (!answer.ok) throw failure('refused', answer.message, '');
-  return { id: answer.id ?? '', scope: answer.scope ?? '', text: request.text, ...writeDestination(target, wanted === 'universal') };
+  return {
+    id: answer.id ?? '',
+    scope: answer.scope ?? '',
+    text: request.text,
+    ...writeDestination(target, wanted === 'universal'),
+  };
 }
 
 /** Validates a statement and converts it to a request without a scope. The request's confidence is in thousandths. */

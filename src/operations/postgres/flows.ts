@@ -81,7 +81,12 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
     source: () => clusterSource(link),
     async settle(key, action, { person = null, from = null } = {}) {
-      const result = await commandPartition(link, partition.name, { verb: 'dead-letter', action, key, person, from }, 'skein dlq');
+      const result = await commandPartition(
+        link,
+        partition.name,
+        { verb: 'dead-letter', action, key, person, from },
+        'skein dlq',
+      );
       return result.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : result;
     },
   }));

@@ -127,7 +127,11 @@ async function checkOpenFiles(): Promise<Finding> {
   });
   const text = stdout.toString().trim();
   if (Number(text) < FILES_MIN)
-    return warning('open files', `the limit is ${text} per process, but test runners need ${FILES_MIN}`, `ulimit -n ${FILES_MIN}`);
+    return warning(
+      'open files',
+      `the limit is ${text} per process, but test runners need ${FILES_MIN}`,
+      `ulimit -n ${FILES_MIN}`,
+    );
   return passed('open files', `${text} per process`);
 }
 

@@ -1,6 +1,5 @@
 /** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
 export { actingFor, openFleet, openRuns, usingMemory } from './open.ts';
 export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
-export { EXTRAS } from './optional-packages.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
 export type { Fleet, OpenFleet, Runs } from './types.ts';

@@ -53,7 +53,9 @@ export async function land(
 export async function recordSent(site: Site, run: string, all: readonly work.OutwardAction[]): Promise<string[]> {
   for (let start = 0; start < all.length; start += ACTIONS_PER_MESSAGE) {
     const actions = all.slice(start, start + ACTIONS_PER_MESSAGE);
-    const failure = await recordInLedger(site, '', (by) => ({ kind: 'outward', outward: { run, by, actions } })).catch(errorMessage);
+    const failure = await recordInLedger(site, '', (by) => ({ kind: 'outward', outward: { run, by, actions } })).catch(
+      errorMessage,
+    );
     if (failure !== null) return [`the ledger may not have what was sent: ${failure}`];
   }
   return [];
@@ -91,7 +93,12 @@ export async function publish(
   if (!stored.ok) return stored;
   const { publishRun } = await import('../../features/run/delivery/publish-run.ts');
   const { view } = stored.value;
-  return withRecordedActions(site, run, (recordingSite) => publishRun(recordingSite, view, text, options, resolverFor(site, run, options)), withNotes);
+  return withRecordedActions(
+    site,
+    run,
+    (recordingSite) => publishRun(recordingSite, view, text, options, resolverFor(site, run, options)),
+    withNotes,
+  );
 }
 
 export async function publishTasks(

@@ -6,7 +6,7 @@ import type { VerifyOptions } from '../../runtime/embedded/index.ts';
 import { allocateRun, ensureBranch } from '../../features/run/workspace/io/repository/open.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
-import { readDeadLetters, retryOrDropLetter } from '../../platform/dead-letters.ts';
+import { readDeadLetterRecords, retryOrDropLetter } from '../../platform/dead-letters.ts';
 import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -100,7 +100,7 @@ export async function readLetters(site: Site, run: string): Promise<Outcome<read
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
   try {
-    return { ok: true, value: readDeadLetters(path) };
+    return { ok: true, value: readDeadLetterRecords(path) };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('missing', `the dead letters of ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);

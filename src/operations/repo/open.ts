@@ -18,8 +18,6 @@ import { land, publish, publishTasks, recordSent } from './land.ts';
 import { orderHalt } from './run-halts.ts';
 import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
 
-export { schemaLibrary } from '../../runtime/embedded/schema-library.ts'; // loading this module registers the schema library
-
 /**
  * Opens the git repository that contains the directory `cwd`, and finishes an interrupted `skein restore` there.
  *

@@ -91,7 +91,10 @@ export async function startRun(
   });
   if (!live.ok) await dropRun(site, run, { force: false }); // the run has no work yet
   // Adds earlier runs to memory. After a failure the next run, or `skein memory`, tries again.
-  else void import('../../features/run/history/run-memory.ts').then(({ rememberRuns }) => rememberRuns(site.repository)).catch(() => 0);
+  else
+    void import('../../features/run/history/run-memory.ts')
+      .then(({ rememberRuns }) => rememberRuns(site.repository))
+      .catch(() => 0);
   return live;
 }
 

@@ -7,7 +7,11 @@ import type { StepOptions } from '../../features/flow/index.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
 
 /** Retries a step without limit, so that an outage, a rate limit or an expired token only delays a ticket. */
-export const RETRY_FOREVER: StepOptions = { maxAttempts: Infinity, backoff: { initialMs: 1000, maxMs: 300_000 }, timeoutMs: 600_000 };
+export const RETRY_FOREVER: StepOptions = {
+  maxAttempts: Infinity,
+  backoff: { initialMs: 1000, maxMs: 300_000 },
+  timeoutMs: 600_000,
+};
 
 const ticket = Type.String({ minLength: 1 });
 const BY_TICKET = { orderingKey: 'ticket' } as const;

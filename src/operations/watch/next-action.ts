@@ -60,7 +60,8 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
   if (pull?.state === 'closed') return wait({ state: 'declined' });
   if (state.task === null) return firstRound(observation, unhandled);
-  if (verdict === null || state.isInterrupted) return roundForComments(state, observation, unhandled) ?? { is: 'round', handles: {} };
+  if (verdict === null || state.isInterrupted)
+    return roundForComments(state, observation, unhandled) ?? { is: 'round', handles: {} };
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   // Publish new work first, and discard earlier approvals: an approval counts only for what was published before it.
@@ -68,10 +69,16 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
     return { is: 'publish', content, handles: { remarks: remarkIds(unhandled.filter(isApproval)) } };
 
   const { heldChange } = verdict;
-  const approval = unhandled.find(({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true);
+  const approval = unhandled.find(
+    ({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true,
+  );
   if (approval !== undefined)
     return { is: 'round', approve: { by: approval.by, change: heldChange! }, handles: { remarks: [approval.id] } };
-  if (observation.runVersion !== null && observation.runVersion !== verdict.version && observation.runVersion !== handled.runVersion)
+  if (
+    observation.runVersion !== null &&
+    observation.runVersion !== verdict.version &&
+    observation.runVersion !== handled.runVersion
+  )
     return { is: 'round', handles: { runVersion: observation.runVersion } };
   if (pull !== null && !state.heads.includes(pull.head) && pull.head !== handled.pushedHead)
     return { is: 'round', handles: { pushedHead: pull.head } };

@@ -59,7 +59,11 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
 
   const rounds = agent('round', { inputs: [Work], outputs: [Worked], ...UNBOUNDED }, async ({ ticket, key, request }, ctx) => {
     const cancelled = { ticket, key, error: 'the work was cancelled' };
-    ctx.onAbort('report', async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey), RETRY_FOREVER);
+    ctx.onAbort(
+      'report',
+      async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey),
+      RETRY_FOREVER,
+    );
     const outcome = await ctx.call(coding, request).then(
       (verdict) => ({ verdict }),
       (error: unknown) => ({ error: errorMessage(error) }),

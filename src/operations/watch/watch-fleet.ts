@@ -67,13 +67,7 @@ const RULES = {
   maxCostUsd: is.anything,
 };
 
-/**
- * Defines the fleet that `skein watch` runs, for your own tracker or forge. It polls while it is open.
- *
- * @throws InvalidOptionError if an option is unknown or invalid.
- * @example
- * export default watchFleet({ repository: '.', base: 'main', agent: 'claude', tickets, forge, people: ['octocat'] });
- */
+/** Implements the public `watchFleet`, which `src/coding-agents.ts` documents. */
 export function watchFleet(options: WatchOptions): FleetDefinition {
   checkOptions<WatchOptions>('watchFleet', options, RULES);
   const { name = 'watch', tickets, forge, people, merge = false, onStatus, ...rest } = options;

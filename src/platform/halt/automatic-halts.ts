@@ -81,7 +81,8 @@ export class AutomaticHalts {
         const by = `operator ${publicKey.slice(0, 8)}`;
         const isAutomatic = order.by.startsWith('rule ') || order.by === CLUSTER_NODE;
         const isMachineWritten = order.kind === 'stage' || isAutomatic || order.relayed !== undefined;
-        if (!isMachineWritten) this.#applyRules({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);
+        if (!isMachineWritten)
+          this.#applyRules({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);
       }
       this.#options.register.judgedTo(this.#lastCheckedEpoch);
     } catch (error) {

@@ -115,7 +115,8 @@ export class StagedAgents {
     let reportedReason = '';
     // A halt frees the slots of the agents that it kills. A waiting agent that the same halt will cancel must not take one, or it
     // would be charged for nothing.
-    const waitReason = (): string => (reportedReason !== '' && this.#willBeCancelled(allScopes) ? reportedReason : this.#waitReason(allScopes));
+    const waitReason = (): string =>
+      reportedReason !== '' && this.#willBeCancelled(allScopes) ? reportedReason : this.#waitReason(allScopes);
     for (let why = waitReason(); why !== ''; why = waitReason()) {
       // oxlint-disable-next-line no-await-in-loop -- what it waits for may change
       if (why !== reportedReason) await onWait(`waits for its turn: ${(reportedReason = why)}`);

@@ -69,7 +69,8 @@ export class Halts {
       const durableMs = performance.now() - began;
       // A process that registers later reads the order before it starts any work, so it need not acknowledge.
       const present = register.present();
-      const account = (): AcknowledgementTally => tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive);
+      const account = (): AcknowledgementTally =>
+        tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive);
       let { gone, silent, answers } = account();
       while (silent.length > 0 && performance.now() - began < ACKNOWLEDGED_MS_MAX) {
         // oxlint-disable-next-line no-await-in-loop -- one look after another
@@ -154,7 +155,10 @@ export class Halts {
 
   /** The active halts, most severe first. */
   async list(): Promise<Outcome<readonly HaltRow[]>> {
-    const listed = await this.#withRecord<readonly HaltRow[]>(null, async (register) => ({ ok: true, value: activeHaltRows(register) }));
+    const listed = await this.#withRecord<readonly HaltRow[]>(null, async (register) => ({
+      ok: true,
+      value: activeHaltRows(register),
+    }));
     return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
   }
 
@@ -196,12 +200,17 @@ export class Halts {
   }
 
   async operators(key: string | null): Promise<Outcome<OperatorsReport>> {
-    return this.#withRecord(key, async (register, operator) => ({ ok: true, value: buildOperatorsReport(register.read(), operator, null) }));
+    return this.#withRecord(key, async (register, operator) => ({
+      ok: true,
+      value: buildOperatorsReport(register.read(), operator, null),
+    }));
   }
 
   /** Confirms a new set of operators, which needs the same quorum as a resume. The state directory's own key can still halt. */
   async setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
-    return this.#withRecord(key, async (register, operator, own) => changeOperators(register, operator, authority, own.publicKey));
+    return this.#withRecord(key, async (register, operator, own) =>
+      changeOperators(register, operator, authority, own.publicKey),
+    );
   }
 
   /** Raising a run's limits requires a key that may lift halts. Returns the problem, or null if `key` is such a key. */
@@ -258,7 +267,8 @@ export class Halts {
     } catch (error) {
       const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
       if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
-      const next = error instanceof KeysError ? 'skein operators lists the accepted keys' : repairHint(this.#places.haltRecord, error);
+      const next =
+        error instanceof KeysError ? 'skein operators lists the accepted keys' : repairHint(this.#places.haltRecord, error);
       return refuse('missing', error.message, [], next);
     } finally {
       register?.close();
@@ -329,7 +339,8 @@ export function countSilentHosts(register: HaltRegister, now: number): number {
   const present = register.present();
   for (const { order, level } of old) {
     const { scope, epoch } = order;
-    for (const one of tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive).silent) silent.add(one.who);
+    for (const one of tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive).silent)
+      silent.add(one.who);
   }
   return silent.size;
 }

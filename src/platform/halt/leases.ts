@@ -58,7 +58,8 @@ export async function openNatsLeases(
   role: 'serve' | 'follow',
   onError: (detail: string) => void,
 ): Promise<NatsLeases> {
-  const grant = (stream: TwoWayStream): Promise<void> => serveLeases(home, stream).catch((error: Error) => onError(error.message));
+  const grant = (stream: TwoWayStream): Promise<void> =>
+    serveLeases(home, stream).catch((error: Error) => onError(error.message));
   return (await import('./nats-leases.ts')).openLeaseTransport(home, url, role === 'serve' ? grant : null);
 }
 
@@ -93,7 +94,10 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
   };
   const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
-  const watching = setInterval(() => lastReported === null && performance.now() - lastLeaseAt >= LEASE_LIFE && report(why), RECONNECT_MS);
+  const watching = setInterval(
+    () => lastReported === null && performance.now() - lastLeaseAt >= LEASE_LIFE && report(why),
+    RECONNECT_MS,
+  );
   try {
     while (!signal.aborted) {
       const { stream, close } =
@@ -130,7 +134,12 @@ export function haltAnswers(register: HaltRegister): (epoch: number) => HaltResu
     const { order, level } = halts.find((one) => one.order.epoch === epoch) ?? {};
     if (order === undefined || level === undefined) return { stopped: [], left: [] }; // the halt has already been lifted
     const { scope } = order;
-    const { answers, silent } = tallyAcknowledgements(register.present(), { level, scope }, register.acknowledged(epoch), isAlive);
+    const { answers, silent } = tallyAcknowledgements(
+      register.present(),
+      { level, scope },
+      register.acknowledged(epoch),
+      isAlive,
+    );
     const since = firstAskedAt.get(epoch) ?? performance.now();
     firstAskedAt.set(epoch, since);
     if (silent.length > 0 && performance.now() - since < ACK_WAIT_MS) return null;

@@ -129,7 +129,8 @@ export async function activatePolicy(
     );
   const active = signed.length >= SIGNATURES_MIN;
   if (!active) files.putProposal(set.hash, { previous, evidence, signatures, decided });
-  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) return concurrentChange();
+  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length)))
+    return concurrentChange();
   return { ok: true, value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence } };
 }
 

@@ -99,7 +99,13 @@ export function acceptedCapabilities(
     const checked = verifyCapability(chain, reviewerPublicKeys(authorities), 0, PRIMITIVES);
     if (!checked.ok) continue;
     const { capability } = checked;
-    if (!verifyReview(fromHex(capability.holder)!, acceptanceStatement(capability.id, principal), fromHex(signature) ?? new Uint8Array()))
+    if (
+      !verifyReview(
+        fromHex(capability.holder)!,
+        acceptanceStatement(capability.id, principal),
+        fromHex(signature) ?? new Uint8Array(),
+      )
+    )
       continue;
     held.set(principal, [...(held.get(principal) ?? []), capability]);
   }

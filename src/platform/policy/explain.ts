@@ -27,7 +27,10 @@ export interface PolicyExplanation {
  * Finds a recorded request by the decision id shown in a denial, `effect/...@<policy>`. Returns it as a test case (`deed`) with
  * the hash of the set that decided it.
  */
-export function findDecidedCase(files: PolicyFiles, decision: string): { readonly deed: PolicyCase; readonly policy: string } | null {
+export function findDecidedCase(
+  files: PolicyFiles,
+  decision: string,
+): { readonly deed: PolicyCase; readonly policy: string } | null {
   const [id] = decision.split('@');
   const recorded = files.decisions(Infinity) as readonly RecordedDecision[];
   const found = recorded.findLast(({ action }) => `${action.kind}/${action.id}` === id);

@@ -34,7 +34,12 @@ export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
 /** Reports a breach of a `halt_on_breach` limit. The halt rules decide whether it leads to a halt. */
 type BreachHandler = (seen: Observed) => void;
 
-function recordingGate(files: PolicyFiles, set: PolicySet, granted?: (action: Action) => boolean, breached?: BreachHandler): PolicyGate {
+function recordingGate(
+  files: PolicyFiles,
+  set: PolicySet,
+  granted?: (action: Action) => boolean,
+  breached?: BreachHandler,
+): PolicyGate {
   const onDecision = (action: Action, { decision, policies, halt }: PolicyDecision): void => {
     files.recordDecision({ action, verdict: decision.verdict, reason: decision.reason, policies, policy: decision.policy });
     const detail = `${action.name} was beyond ${policies.join(', ')}`;
@@ -63,12 +68,12 @@ export function openActiveGate(
     const next = 'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
     return refuse('policy', 'this host uses contracts that two reviewers have not signed', details, next);
   }
-  return { ok: true, value: new ActivePolicyGate(files, ownWork, opened.value, breached) };
+  return { ok: true, value: new ActiveGate(files, ownWork, opened.value, breached) };
 }
 
 const REFRESH_MS = 100; // the longest delay before a host sees a new active policy
 
-class ActivePolicyGate implements SelectiveGate {
+class ActiveGate implements SelectiveGate {
   readonly #files: PolicyFiles;
   readonly #ownWork: Gate;
   readonly #breached: BreachHandler | undefined;
@@ -146,4 +151,5 @@ const UNTRUSTED: SelectiveGate = {
 const isBuiltIn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
 
 /** Whether a built-in contract replaces a version from an earlier release, which needs no new review. */
-const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean => isBuiltIn(contract) && RELEASED_VERSIONS.has(reviewed.hash);
+const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>
+  isBuiltIn(contract) && RELEASED_VERSIONS.has(reviewed.hash);

@@ -41,7 +41,15 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   checkArgument('loadPolicy', 'folder', folder, is.path);
   const read = await readPolicySources(folder);
   if (!read.ok) return refuse('missing', `cannot load policies from ${folder}`, read.problems, 'skein policy --help');
-  const { cedar: policySource, schema: types, packs: tomls, entities, reviewers: reviewersJson, cases: files, contracts: contractFiles } = read.sources;
+  const {
+    cedar: policySource,
+    schema: types,
+    packs: tomls,
+    entities,
+    reviewers: reviewersJson,
+    cases: files,
+    contracts: contractFiles,
+  } = read.sources;
   const problems: string[] = [];
   const packs = tomls.flatMap(({ file, toml }): readonly GuardrailPack[] => {
     const pack = readPack(toml);

@@ -77,7 +77,11 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const admit = (attempt: Attempt): void => {
     const { name, kind } = attempt.request;
     const known = Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
-    attempt.decided ??= known ? (getBulkhead(name).enqueue(attempt) ? null : queueFullOutcome(name)) : unknownActivityOutcome(options.table, name);
+    attempt.decided ??= known
+      ? getBulkhead(name).enqueue(attempt)
+        ? null
+        : queueFullOutcome(name)
+      : unknownActivityOutcome(options.table, name);
     if (attempt.decided === null) startQueued(name);
     else setImmediate(finish, attempt, attempt.decided);
   };

@@ -25,7 +25,9 @@ export function commandStream(command: string): CommandStream {
   const child = spawn('/bin/sh', ['-c', command], { stdio: 'pipe', detached: true });
   let stderr = '';
   child.stderr.on('data', (chunk: Buffer) => (stderr = (stderr + chunk.toString()).slice(-STDERR_CHARS_MAX)));
-  const closed = new Promise<string>((resolve) => child.on('close', () => resolve(stderr.trim().split('\n').slice(-2).join(', '))));
+  const closed = new Promise<string>((resolve) =>
+    child.on('close', () => resolve(stderr.trim().split('\n').slice(-2).join(', '))),
+  );
   const close = (): Promise<string> => {
     child.stdout.destroy();
     try {

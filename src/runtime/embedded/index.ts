@@ -6,31 +6,25 @@ export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-f
 export { type Lock, lockFile } from './file-lock.ts';
 export { type Draft, draftBeside, removeAbandonedFiles } from './temporary-files.ts';
 export { BLOB_CACHE, type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
-export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
-export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
+export { inProcessBus } from './bus/in-process-bus.ts';
+export { callAt, embeddedClock } from './clock.ts';
 export {
   callControl,
   callHost,
   clearDeadHost,
   type ControlAnswer,
-  type ControlHandler,
   type ControlRequest,
   type ControlServer,
-  type HostEntry,
   type HostReply,
-  readHostFile,
   serveControl,
   serveHost,
 } from './control/index.ts';
-export { openAtRest, type OpenedCrypto, openCrypto, sealAtRest } from './crypto/index.ts';
+export { openAtRest, openCrypto, sealAtRest } from './crypto/index.ts';
 export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
 export { LineFramer } from './line-framer.ts';
 export { cacheHome, cloneHome, type Places, repositoryPlaces, socketHome, witnessPath } from './places.ts';
 export { readProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, temporaryName } from './process-identity.ts';
 export {
-  type LedgerFinding,
-  type LedgerLine,
-  type LedgerPage,
   type LedgerVerdict,
   readDeadLetterEntry,
   readLedger,
@@ -38,10 +32,8 @@ export {
   queryStore,
   committedAt,
   readStoreStatus,
-  type StoreStatus,
   isSealed,
   deriveMasterKey,
-  type Renewal,
   renewStore,
   SealedStore,
   SegmentKeys,
@@ -66,30 +58,18 @@ export {
   readFrom,
   storeError,
 } from './store/index.ts';
-export {
-  type CedarAnswer,
-  type CedarEngine,
-  cedarEngine,
-  type CedarPolicy,
-  type CedarProblem,
-  type CedarRequest,
-  type ParsedPolicies,
-} from './policy/cedar.ts';
+export { cedarEngine, type CedarPolicy, type CedarProblem, type CedarRequest } from './policy/cedar.ts';
 export {
   PolicyFiles,
-  type PolicySources,
   readPolicySources,
   readPublicKey,
   readReviewerKey,
-  type ReadSources,
-  type ReviewerKey,
   verifyReview,
   NewerPolicyFormatError,
 } from './policy/files.ts';
-export { connectSupervisor, type SupervisorClient, type SupervisorOptions } from './supervisor/client.ts';
+export { connectSupervisor, type SupervisorClient } from './supervisor/client.ts';
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
-export type { CleanupCounts, ProcessStatus, SupervisorStatus } from './supervisor/wire.ts';
-export { detectSandbox, type SandboxSupport } from './supervisor/sandbox.ts';
+export { detectSandbox } from './supervisor/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';
@@ -97,34 +77,26 @@ export { createStateDirectory, makePrivate } from './state-directory.ts';
 export { type Readiness, serveHealth, type HealthServer, handleHealthRequest, listen } from './health-server.ts';
 export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson } from './http-guard.ts';
 export { PureThread } from './pure.ts';
-export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
+export { SqliteRegister } from './register.ts';
 export { SqliteQuery } from './query.ts';
 export { MachineBus, type MachineBusOptions } from './bus/machine-bus.ts';
-export { Members, type MembersOptions, type SharedRegister } from './members.ts';
-export { type Lines, PeerBus, type PeerBusOptions } from './bus/peer-bus.ts';
-export type { Line } from './bus/socket-frames.ts';
+export { Members, type SharedRegister } from './members.ts';
+export { PeerBus } from './bus/peer-bus.ts';
 export type { SocketBusOptions } from './bus/socket-bus.ts';
 export { SocketHub } from './bus/socket-hub.ts';
-export { SocketSpoke, type SocketSpokeOptions } from './bus/socket-spoke.ts';
+export { SocketSpoke } from './bus/socket-spoke.ts';
 export type { SocketIdentity } from './bus/socket-link.ts';
-export { type KeysOptions, openKeys, openSeed } from './keys.ts';
+export { openKeys, openSeed } from './keys.ts';
 export {
-  type AwaitedHaltLevels,
   type HaltAppendResult,
   mayBeAffectedByHalt,
   followLeases,
-  type FollowOptions,
   type HaltResult,
   type HaltAck,
-  type HaltNotice,
   haltPort,
-  type HaltPortOptions,
   HaltRecordError,
   HaltRegister,
-  type HaltRegisterOptions,
   type HaltWatch,
-  type HaltWatchCallbacks,
-  type HaltWatchSettings,
   holdLeases,
   openOperator,
   type Operator,
@@ -182,7 +154,15 @@ export { prunedBefore } from './store/history-blocks.ts';
 export { findEntryDefect, EntryCheck, withJournal } from './store/ledger-check.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
 export { PrunedEntryError } from './store/proof.ts';
-export { keptRows, Ranges, journalRowTime, addOpenKeys, OPEN_TABLES, parsePruneRecord, addKeptCommits } from './store/prune-record.ts';
+export {
+  keptRows,
+  Ranges,
+  journalRowTime,
+  addOpenKeys,
+  OPEN_TABLES,
+  parsePruneRecord,
+  addKeptCommits,
+} from './store/prune-record.ts';
 export { PendingInputs, DIGESTED_REALM, isOutgoing } from './store/journal.ts';
 export type { CacheLayer } from './exec.ts';
 export { dueTokens, containsLogin, parseEntries } from './login-file.ts';

@@ -39,7 +39,10 @@ export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal
   try {
     key = createPrivateKey({ key: pem, ...(locked ? { passphrase } : {}) });
   } catch (error) {
-    throw damagedKeyError(locked ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`, error);
+    throw damagedKeyError(
+      locked ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`,
+      error,
+    );
   }
   if (key.asymmetricKeyType !== 'ed25519')
     throw damagedKeyError('is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519');

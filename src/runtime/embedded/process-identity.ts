@@ -37,7 +37,9 @@ export function temporaryName(): string {
 /** Whether this is a `temporaryName` of a process that has ended. */
 export function isAbandoned(name: string): boolean {
   const [, tag, pid] = /^skein-((\d+)-[0-9a-f]{8})-[0-9a-f]{12}\.part$/.exec(name) ?? [];
-  return tag !== undefined && ![ownIdentity(), readProcessIdentity(Number(pid))].some((one) => one !== null && ownerTag(one) === tag);
+  return (
+    tag !== undefined && ![ownIdentity(), readProcessIdentity(Number(pid))].some((one) => one !== null && ownerTag(one) === tag)
+  );
 }
 
 function ownerTag({ pid, started }: ProcessIdentity): string {

@@ -206,7 +206,9 @@ function toQueryRecord(row: unknown): QueryAnswer['records'][number] {
 
 /** Splits a user's text into FTS5 terms. Each is quoted, so that no input is interpreted as an operator. */
 function toSearchTerms(text: string): readonly string[] {
-  const words = new Set([...text.matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)].map(([, word, prefixStar]) => `"${word}"${prefixStar}`));
+  const words = new Set(
+    [...text.matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)].map(([, word, prefixStar]) => `"${word}"${prefixStar}`),
+  );
   if (words.size > WORDS_MAX) throw new QueryError('invalid', `the query has ${words.size} words, the limit is ${WORDS_MAX}`);
   return [...words];
 }

@@ -88,7 +88,10 @@ export class NatsLines {
     this.#linePrefix = `${this.#dialSubject}.${hex(randomBytes(HOST_BYTES))}`;
     this.#presenceSubject = `sk.${realm}.c`;
     this.#subscribe(`${this.#linePrefix}.*`, (message) => this.#onLineMessage(message));
-    this.#timers = [setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_MS).unref(), setInterval(() => this.#announce(), ANNOUNCE_MS).unref()];
+    this.#timers = [
+      setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_MS).unref(),
+      setInterval(() => this.#announce(), ANNOUNCE_MS).unref(),
+    ];
     this.#unfollow = client.follow((isUp) => {
       if (isUp) return this.#announce();
       for (const { line } of this.#lines.values()) line.destroy(connectionError('ECONNRESET', 'the server is unreachable'));
@@ -202,7 +205,8 @@ export class NatsLines {
 
   #announce(): void {
     const { client, host } = this.#options;
-    if (this.#listener !== null && client.isUp) client.connection.publish(this.#presenceSubject, this.#seal('present', fromHex(host)!));
+    if (this.#listener !== null && client.isUp)
+      client.connection.publish(this.#presenceSubject, this.#seal('present', fromHex(host)!));
   }
 
   #checkTimeouts(): void {
@@ -224,12 +228,7 @@ export class NatsLines {
   }
 
   #keyFor(kind: ControlKind): Uint8Array {
-    return this.#options.crypto.derive(
-      this.#options.secret,
-      utf8(this.#options.realm),
-      utf8(`skein/nats-${kind}/1`),
-      KEY_BYTES,
-    );
+    return this.#options.crypto.derive(this.#options.secret, utf8(this.#options.realm), utf8(`skein/nats-${kind}/1`), KEY_BYTES);
   }
 
   #seal(kind: ControlKind, plain: Uint8Array): Uint8Array {

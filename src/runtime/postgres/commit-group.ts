@@ -3,7 +3,13 @@
  */
 import { concat } from '../../core/kernel/index.ts';
 import type { Commit, RecordWrite } from '../../core/ports/index.ts';
-import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledgerLeafFromHash } from '../../core/protocol/ledger.ts';
+import {
+  erasedIndexes,
+  LEDGER_HEADER_BYTES,
+  LEDGER_KINDS,
+  readLedgerKind,
+  ledgerLeafFromHash,
+} from '../../core/protocol/ledger.ts';
 import type { MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';

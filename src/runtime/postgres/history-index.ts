@@ -42,7 +42,10 @@ export async function ledgerBlock(
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<StoredEntry>> {
-  const block = await collectBlock(entriesIn(within, host, span), span, rowsMax, ({ index, body }) => [[0, index], body?.length ?? 0]);
+  const block = await collectBlock(entriesIn(within, host, span), span, rowsMax, ({ index, body }) => [
+    [0, index],
+    body?.length ?? 0,
+  ]);
   return { ...block, rows: block.rows.map((entry) => readableEntry(host, entry)) };
 }
 
@@ -52,7 +55,10 @@ export function journalBlock(
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<JournalRow>> {
-  return collectBlock(journalIn(within, host, span), span, rowsMax, (row) => [[row.incarnation, row.sequence], journalRowBytes(row)]);
+  return collectBlock(journalIn(within, host, span), span, rowsMax, (row) => [
+    [row.incarnation, row.sequence],
+    journalRowBytes(row),
+  ]);
 }
 
 export function journalRowBytes({ inputs, writes }: JournalRow): number {

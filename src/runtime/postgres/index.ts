@@ -2,9 +2,9 @@
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
 export { migrate } from './migrate.ts';
-export { type PostgresBackend, postgresBackend } from './backend.ts';
+export { postgresBackend } from './backend.ts';
 export { retryDuringOutage } from './outage.ts';
-export { readActiveRecords, readLedger, readRecords } from './records.ts';
+export { readLedger, readRecords } from './records.ts';
 export { PostgresStore } from './store.ts';
 export { migrateStore } from './store-tables.ts';
 export { postgresBlobs } from './blobs.ts';
@@ -13,7 +13,6 @@ export { indexHistory } from './history-index.ts';
 export {
   inSnapshot,
   type LedgerHead,
-  readableHeads,
   fleetHeads,
   type CipherSource,
   ledgerName,

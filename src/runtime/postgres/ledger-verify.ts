@@ -85,7 +85,9 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
   check.endLedger();
   await takeDue();
   const records = 'SELECT room, "table", key, version, value FROM skein.record WHERE host = $1';
-  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [head.id]))
+  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [
+    head.id,
+  ]))
     check.record({ ...record, key: key.toString(), value: decrypt(value) });
   const absent = `SELECT named FROM unnest($2::text[]) AS named
     WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;

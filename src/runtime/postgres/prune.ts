@@ -7,7 +7,14 @@ import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import { findEntryDefect } from '../embedded/store/ledger-check.ts';
 import { LedgerPruning } from '../embedded/store/prune-ledger.ts';
-import { addKeptCommits, addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, journalRowTime } from '../embedded/store/prune-record.ts';
+import {
+  addKeptCommits,
+  addOpenKeys,
+  keptRows,
+  OPEN_TABLES,
+  parsePruneRecord,
+  journalRowTime,
+} from '../embedded/store/prune-record.ts';
 import type { Database, Queryable } from './database.ts';
 import { journalRowBytes, JOURNAL, LEDGER } from './history-index.ts';
 import {

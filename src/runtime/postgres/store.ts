@@ -188,7 +188,9 @@ export class PostgresStore implements Store, Ledger, Journal {
     const sealed = group.seal();
     let attempts = 0; // a retry is not batched, in case this host caused the failure
     const attempt = async (): Promise<StoreError | null> =>
-      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed)) ? null : this.#diagnoseUnwritten(tenure, group);
+      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed))
+        ? null
+        : this.#diagnoseUnwritten(tenure, group);
     return retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
   }
 

@@ -74,6 +74,9 @@ async function witnessLedger(
   }
   if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
   const proof = known === null ? [] : await consistencyProof(database, head, known, newest.checkpoint);
-  const seen = file.countersignOffer({ name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) }, Date.now());
+  const seen = file.countersignOffer(
+    { name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) },
+    Date.now(),
+  );
   return seen.ok ? null : `was rewritten: ${seen.detail}`;
 }

@@ -268,7 +268,8 @@ export class SimHost {
 
   #payloadDigest(data: unknown): number {
     const at = this.#simulation.now;
-    if (data !== this.#lastSent.data || at !== this.#lastSent.at) this.#lastSent = { data, at, digest: hashText(JSON.stringify(data)) };
+    if (data !== this.#lastSent.data || at !== this.#lastSent.at)
+      this.#lastSent = { data, at, digest: hashText(JSON.stringify(data)) };
     return this.#lastSent.digest;
   }
 

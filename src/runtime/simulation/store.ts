@@ -83,7 +83,8 @@ export class SimDisk {
       else table.set(write.key, write as StoredWrite);
     }
     for (const entry of commit.entries) {
-      if (entry.kind === 'erasure') for (const index of erasedIndexes(utf8(entry.body), this.sealed.length)) this.erased.add(index);
+      if (entry.kind === 'erasure')
+        for (const index of erasedIndexes(utf8(entry.body), this.sealed.length)) this.erased.add(index);
       this.sealed.push({ ...entry, commit: commit.sequence, incarnation });
     }
   }
@@ -129,7 +130,8 @@ export class SimDisk {
     if (this.flipped === null) return true;
     const { sound, spoilt } = this.flipped;
     // The damaged record has been overwritten since.
-    if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound])) this.flipped = null;
+    if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound]))
+      this.flipped = null;
     if (this.flipped === null) return true;
     this.found.flipped += 1;
     return false;
@@ -332,7 +334,9 @@ export class SimStore implements Store, Ledger {
 
   /** Returns all durable records, sorted as `open` returns them. */
   records(): readonly StoredWrite[] {
-    return this.#disk.records.all().toSorted((a, b) => compareStrings(a.room, b.room) || compareStrings(a.table, b.table) || compareStrings(a.key, b.key));
+    return this.#disk.records
+      .all()
+      .toSorted((a, b) => compareStrings(a.room, b.room) || compareStrings(a.table, b.table) || compareStrings(a.key, b.key));
   }
 
   #settle(): void {

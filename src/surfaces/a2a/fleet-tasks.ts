@@ -100,7 +100,9 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       id,
       contextId,
       status: { state: STATES[current.state], ...(text === '' ? {} : { message }) },
-      artifacts: hasResult ? [{ artifactId: 'result', name: 'result', parts: [{ data: current.result, mediaType: JSON_TYPE }] }] : [],
+      artifacts: hasResult
+        ? [{ artifactId: 'result', name: 'result', parts: [{ data: current.result, mediaType: JSON_TYPE }] }]
+        : [],
       metadata: current.state === 'held' ? { approvals: current.approvals } : undefined,
     });
   }
@@ -148,7 +150,8 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       if (!isOpen(current)) throw new sdk.UnsupportedOperationError('the task has ended: get it instead');
       yield* stream(id, current, requestSignal(context));
     },
-    getTask: async ({ id }, context) => toTask(id, await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate)),
+    getTask: async ({ id }, context) =>
+      toTask(id, await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate)),
     async cancelTask({ id }, context) {
       const before = await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate);
       const after = isOpen(before) ? await client.cancel(before.id, requestSignal(context)).catch(translate) : before;

@@ -189,8 +189,13 @@ export class RunExecutor implements AgentExecutor {
     };
     const about = { name: `run ${document.run}`, description: document.exit.why };
     const artifact = { artifactId: `run-${document.run}`, ...about, parts: [...patch, report], metadata: {}, extensions: [] };
-    await publisher.publish(AgentEvent.artifactUpdate({ ...publisher.ids, artifact, append: false, lastChunk: true, metadata: {} }));
-    await publisher.status(document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED, outcomeText(document));
+    await publisher.publish(
+      AgentEvent.artifactUpdate({ ...publisher.ids, artifact, append: false, lastChunk: true, metadata: {} }),
+    );
+    await publisher.status(
+      document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED,
+      outcomeText(document),
+    );
   }
 
   async #start(id: string, taskText: string, publisher: TaskPublisher): Promise<Call> {
@@ -212,7 +217,9 @@ export class RunExecutor implements AgentExecutor {
   async #findStartedRun(id: string, { at, by }: RunStart, publisher: TaskPublisher): Promise<string | null> {
     for (let polls = 0; ; polls++) {
       const mayBegin = by !== null && isAlive(by); // checked first: the child may start its run and exit while the runs are read
-      const { runs = [] } = (await this.#runCommand(['runs'])) as { readonly runs?: readonly { run: string; startedAt: string }[] };
+      const { runs = [] } = (await this.#runCommand(['runs'])) as {
+        readonly runs?: readonly { run: string; startedAt: string }[];
+      };
       for (const { run, startedAt } of runs) {
         if (startedAt < at) continue;
         const { tasks = [] } = (await this.#runCommand(['runs', 'show', run])) as Partial<RunSummary>;

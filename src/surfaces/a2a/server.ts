@@ -106,7 +106,9 @@ export function isUnspecified(url: string): boolean {
 /** The address by which this client has reached a server that listens on every interface. */
 export function reachedAt({ headers, socket }: IncomingMessage): string {
   const named = `http://${headers.host ?? '0.0.0.0'}/`;
-  return isUnspecified(named) ? `http://${formatAuthority(socket.localAddress!, socket.localPort!)}/` : `${new URL(named).origin}/`;
+  return isUnspecified(named)
+    ? `http://${formatAuthority(socket.localAddress!, socket.localPort!)}/`
+    : `${new URL(named).origin}/`;
 }
 
 async function openRuns(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {

@@ -19,7 +19,8 @@ export async function startApiServer(
   // If `--home` names a `.skein` directory, runs and the mesh are looked up in its parent. Any other `--home` has no runs.
   const hasRuns = flags.text('home') === null || basename(home) === '.skein';
   const cwd = flags.text('home') !== null && hasRuns ? dirname(home) : surface.cwd;
-  const resolvedPath = (flag: string): string | null => (flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!));
+  const resolvedPath = (flag: string): string | null =>
+    flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!);
   try {
     const access = await openAccess({
       home,

@@ -99,7 +99,13 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
   return app;
 }
 
-async function handleRoute(route: Route, http: Http, point: MountPoint, snapshots: Snapshots, options: AppOptions): Promise<Response> {
+async function handleRoute(
+  route: Route,
+  http: Http,
+  point: MountPoint,
+  snapshots: Snapshots,
+  options: AppOptions,
+): Promise<Response> {
   const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role);
   const signal = point.lifetime(http);
   const request: ApiRequest = {
@@ -122,7 +128,10 @@ async function handleRoute(route: Route, http: Http, point: MountPoint, snapshot
   const failure = (error: unknown, ended: AbortSignal): string =>
     formatEvent('problem', JSON.stringify(toProblemDetails(error, ended.aborted ? () => {} : options.onError)));
   const stream = (chunks: AsyncIterable<string>): Response =>
-    http.body(toResponseStream(chunks, ': heartbeat\n\n'), 200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' });
+    http.body(toResponseStream(chunks, ': heartbeat\n\n'), 200, {
+      'Content-Type': 'text/event-stream',
+      'X-Accel-Buffering': 'no',
+    });
 
   if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
     const read = async (watched: AbortSignal): Promise<string> => {

@@ -30,7 +30,10 @@ interface CommandReply {
 
 export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint): void {
   const listRuns = cached(LIST_MS, async (): Promise<readonly RunRow[]> => (await (await context.repository())?.list()) ?? []);
-  const readLine = cached(POLL_MS / 2, async (run) => `${JSON.stringify(await readLiveState(context, await listRuns(''), run))}\n`);
+  const readLine = cached(
+    POLL_MS / 2,
+    async (run) => `${JSON.stringify(await readLiveState(context, await listRuns(''), run))}\n`,
+  );
   app.get('/live', async (http) => {
     await admit(http, 'viewer');
     const [run, signal] = [http.req.query('run') ?? '', lifetime(http)];

@@ -50,14 +50,21 @@ export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAc
 }
 
 /** The fleet's methods for observing messages, with the timeout of `askFleet`. */
-export function fleetMessageMethods(fleet: FleetConnection, signal: AbortSignal): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
+export function fleetMessageMethods(
+  fleet: FleetConnection,
+  signal: AbortSignal,
+): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
   return messageMethods(accessTo(fleet, signal), () => Promise.reject(new Error('these methods sign nothing')));
 }
 
 const ROLE_NAMES = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
 
 /** Resolves a contract's type or short name among the fleet's inputs, outputs or actions. Throws 422 if it is unknown. */
-export async function resolveContractType(fleet: FleetConnection, list: keyof typeof ROLE_NAMES, typeOrName: string): Promise<string> {
+export async function resolveContractType(
+  fleet: FleetConnection,
+  list: keyof typeof ROLE_NAMES,
+  typeOrName: string,
+): Promise<string> {
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
     typeNamed(typeOrName, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);
   const known = find(fleet.fleet);

@@ -48,7 +48,11 @@ function describeOperation(
     ...(route.live !== undefined && { description: LIVE }),
     tags: [path.split('/')[1]],
     security: role === 'anyone' ? [] : [{ bearer: [role] }],
-    parameters: [...describeParameters(params, 'path'), ...describeParameters(query, 'query'), ...describeParameters(headers, 'header')],
+    parameters: [
+      ...describeParameters(params, 'path'),
+      ...describeParameters(query, 'query'),
+      ...describeParameters(headers, 'header'),
+    ],
     ...(types.length === 0
       ? {}
       : { requestBody: { required: ((body as TObject | undefined)?.required?.length ?? 0) > 0, content: accepted } }),

@@ -1,2 +1,2 @@
 /** The server behind `skein mcp`. */
-export { type McpOptions, serveMcp } from './server.ts';
+export { serveMcp } from './server.ts';

@@ -56,7 +56,9 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
         (input, context) => {
           const { name, answer: call } = tool;
           if (call === null) return startRun(tool, input, runFlags ?? [], context, calls, env);
-          return answerWith(name === 'recall' || name === 'learn' ? serialized(() => call(input, options)) : call(input, options));
+          return answerWith(
+            name === 'recall' || name === 'learn' ? serialized(() => call(input, options)) : call(input, options),
+          );
         },
       );
     }
@@ -122,7 +124,9 @@ async function startRun(
   const document = await Promise.race([call.document, timeout]);
   if (document !== null) return answer(document);
   signal.removeEventListener('abort', call.stop);
-  const run = call.run.then((number) => JSON.stringify({ run: number, state: 'running', next: 'call the status tool for this run' }));
+  const run = call.run.then((number) =>
+    JSON.stringify({ run: number, state: 'running', next: 'call the status tool for this run' }),
+  );
   return answer(await Promise.race([run, call.document])); // a run that fails to start never gets a number
 }
 

@@ -9,7 +9,16 @@ import { checkStatusText, landedStatusText } from '../shared/summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { plural } from '../shared/terminal.ts';
 import { titleBeside } from '../shared/titles.ts';
-import { type Attempt, DIFF_LINES_MAX, changedLineCount, type ReportData, type Task, type Verdict, wasRefused, landedAttempt } from './data.ts';
+import {
+  type Attempt,
+  DIFF_LINES_MAX,
+  changedLineCount,
+  type ReportData,
+  type Task,
+  type Verdict,
+  wasRefused,
+  landedAttempt,
+} from './data.ts';
 import { type FileDiff, readDiff, type Row, type Side } from './diff.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { excerptFromChange, excerptFromOutput, type Excerpt } from './rejection-excerpt.ts';
@@ -128,7 +137,8 @@ function renderDiff(commit: string | null, attempt: Attempt | null, data: Report
     return markup`<p class="meta">${why}:</p>
       ${command(`git show ${commit.slice(0, 12)}`)}`;
   };
-  if (changedLineCount(attempt) > DIFF_LINES_MAX) return showCommandInstead(`The change has ${changedLineCount(attempt)} lines, too many to show here`);
+  if (changedLineCount(attempt) > DIFF_LINES_MAX)
+    return showCommandInstead(`The change has ${changedLineCount(attempt)} lines, too many to show here`);
   const text = data.evidence.diffs.get(commit);
   if (text === undefined) return showCommandInstead('The diff could not be read');
   const files = readDiff(text);
@@ -189,7 +199,9 @@ function refusal({ task, attempts }: Refusal, data: ReportData, diffBudget: Diff
   const attempt = attempts.at(-1)!;
   const files = parseCommitDiff(attempt.change, data);
   const failure = findAttemptRecord(data.view, task.id, attempt)?.failure ?? attempt.failure;
-  const attemptLabels = attempts.map((each) => markup`attempt ${task.attempts.indexOf(each) + 1} by <b>${short(each.agent, 80)}</b>`);
+  const attemptLabels = attempts.map(
+    (each) => markup`attempt ${task.attempts.indexOf(each) + 1} by <b>${short(each.agent, 80)}</b>`,
+  );
   const later = task.state === 'landed' ? markup`<a href="#${anchor(data, task)}">landed later</a>` : `the task is ${task.state}`;
   const first = attempt.violations.slice(0, VIOLATIONS_SHOWN);
   const seen = new Set<string>();

@@ -28,7 +28,9 @@ export function commitsToShow(summary: RunSummary): string[] {
   });
   const refused = summary.tasks.flatMap((task) =>
     task.attempts.flatMap((attempt) =>
-      attempt.change !== null && (wasRefused(attempt) || attempt.outcome === 'held') && changedLineCount(attempt) <= DIFF_LINES_MAX
+      attempt.change !== null &&
+      (wasRefused(attempt) || attempt.outcome === 'held') &&
+      changedLineCount(attempt) <= DIFF_LINES_MAX
         ? [attempt.change]
         : [],
     ),

@@ -12,7 +12,16 @@ import { anchor, changes, command, newDiffBudget, heldChanges, refusals } from '
 import { type ReportData, wasRefused } from './data.ts';
 import { graph, type GraphNode } from './graph.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { agents, checks, allTasksTable, findings, ledger, unfinishedTasksSection, limitationsSection, mutationScore } from './sections.ts';
+import {
+  agents,
+  checks,
+  allTasksTable,
+  findings,
+  ledger,
+  unfinishedTasksSection,
+  limitationsSection,
+  mutationScore,
+} from './sections.ts';
 import { STYLE } from './style.ts';
 import { type Timeline, timeline } from './timeline.ts';
 import { buildOverview } from './overview.ts';
@@ -163,7 +172,9 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
   const drawn = graph(nodes, critical);
   const chips = nodes.slice(0, CHIPS_MAX);
   const outcomes = new Set(data.view.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.outcome)));
-  const heldOrConflictLabels = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'merge conflict'].filter(Boolean);
+  const heldOrConflictLabels = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'merge conflict'].filter(
+    Boolean,
+  );
   const key = (className: string, text: string): Markup => markup`<li><i class="tk ${className}"></i>${text}</li>`;
   return markup`<section id="timeline">
     <h2>Timeline <small>${times === null ? 'no attempt has started' : times.sentence}</small></h2>

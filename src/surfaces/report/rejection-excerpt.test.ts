@@ -26,12 +26,16 @@ describe('what gave an attempt away', () => {
       printed('npm test', 'ok 1 - parses nothing yet\nnot ok 2 - parses nothing\n  expected 1, got 2'),
     );
     expect([found?.at, hitOf(found)]).toEqual(['output of npm test', 'not ok 2 - parses nothing']);
-    expect(hitOf(excerptFromOutput(['make: exit code 1'], printed('make', 'cc\nsrc/a.ts(1,2): error TS2322: no')))).toContain('TS2322');
+    expect(hitOf(excerptFromOutput(['make: exit code 1'], printed('make', 'cc\nsrc/a.ts(1,2): error TS2322: no')))).toContain(
+      'TS2322',
+    );
   });
 
   test('is nothing where no line can be found: the refusal stands alone', () => {
     expect(excerptFromChange('package-lock.json', change)).toBeNull();
     expect(excerptFromChange('lib/a.json: something', change)).toBeNull();
-    expect(excerptFromOutput(['npm test: exit code 1'], 'The change was refused:\n- green-turned-red: npm test: exit code 1')).toBeNull();
+    expect(
+      excerptFromOutput(['npm test: exit code 1'], 'The change was refused:\n- green-turned-red: npm test: exit code 1'),
+    ).toBeNull();
   });
 });

@@ -42,7 +42,8 @@ export function excerptFromChange(detail: string, files: readonly FileDiff[]): E
         ...(after === null ? [] : [{ number: after.number, text: text(after), mark: '+' as const }]),
       ];
     });
-    const matches = ({ text, number: here }: Line): boolean => here === number || (wanted.length > 2 && isSimilarLine(text, wanted));
+    const matches = ({ text, number: here }: Line): boolean =>
+      here === number || (wanted.length > 2 && isSimilarLine(text, wanted));
     // Added lines first, because line numbers refer to the new file.
     const added = lines.findIndex((line) => line.mark === '+' && matches(line));
     const hit = added >= 0 ? added : lines.findIndex((line) => line.mark === '-' && matches(line));

@@ -420,7 +420,8 @@ export function limitationsSection(data: ReportData, omittedDiffs: number): Mark
     'This report is a snapshot from the end of the run. The branch may have moved since, and your own branch is not shown.',
     'Full transcripts are not included. skein logs shows them until the run is dropped.',
   ];
-  if (omittedDiffs > 0) items.push(`${plural(omittedDiffs, 'diff')} omitted (too long or unavailable). Each has a command that prints it.`);
+  if (omittedDiffs > 0)
+    items.push(`${plural(omittedDiffs, 'diff')} omitted (too long or unavailable). Each has a command that prints it.`);
   if (summary.cost.total === 'unknown')
     items.push(`${plural(summary.cost.unknownAttempts, 'attempt')} reported no cost, so the total is incomplete.`);
   if (summary.sandbox !== 'full' && summary.tasks.length > 0)

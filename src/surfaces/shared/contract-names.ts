@@ -7,7 +7,9 @@ export function typeNamed(word: string, types: readonly string[], role: string):
   const matches = types.includes(word) ? [word] : types.filter((type) => contractShortName(type) === word);
   if (matches.length === 1) return { ok: true, value: matches[0]! };
   const what =
-    matches.length === 0 ? `"${word}" is not ${role}${hint(word, [...types, ...types.map(contractShortName)])}` : `"${word}" is ambiguous`;
+    matches.length === 0
+      ? `"${word}" is not ${role}${hint(word, [...types, ...types.map(contractShortName)])}`
+      : `"${word}" is ambiguous`;
   const details = matches.length === 0 ? types : matches;
   return { ok: false, problem: { kind: 'usage', what, details, next: details.length > 0 ? 'name one of these contracts' : '' } };
 }

@@ -244,8 +244,10 @@ export interface Parsed {
   /** The value of a flag whose declared type yields a number, or null if the flag is not given. */
   number(name: string): number | null;
   /** The value as the flag's declared type converts it, or null if the flag is not given. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the flag's declared type determines it
   value<T>(name: string): T | null;
   /** The converted values of a repeatable flag. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the flag's declared type determines it
   values<T>(name: string): readonly T[];
 }
 
@@ -304,6 +306,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     if (!outcome.ok) return outcome;
     converted.set(name, outcome.value);
   }
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the flag's declared type determines it
   const typed = <T>(name: string): readonly T[] => {
     if (given.has(name) && !converted.has(name)) throw new Error(`skein ${command} declares no type for --${name}`);
     return (converted.get(name) ?? []) as readonly T[];

@@ -13,7 +13,10 @@ export function resolveHome(flags: Parsed, surface: Surface, { create = false } 
 
 /** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
 export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Fleet>> {
-  return openDirectory({ ...locationFromFlags(flags, surface), create }, isForRun || namesRun(flags.text('run') ?? flags.words[0]));
+  return openDirectory(
+    { ...locationFromFlags(flags, surface), create },
+    isForRun || namesRun(flags.text('run') ?? flags.words[0]),
+  );
 }
 
 /** The `Location` that the flags and the environment describe, without cluster settings. */

@@ -107,7 +107,8 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
       'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
     return { code: paid ? 1 : 4, why: `${what}. ${run.detail} ${ways}` };
   }
-  if (run.reason === 'baseline-failed') return { code: 4, why: withDetail(run, 'the checks could not run on the starting commit') };
+  if (run.reason === 'baseline-failed')
+    return { code: 4, why: withDetail(run, 'the checks could not run on the starting commit') };
   if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
     return { code: 3, why: run.reason === 'budget' ? costLimitText(run) : timeLimitText(run) };

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { readDeadLetters, retryOrDropLetter } from '../../../src/platform/dead-letters.ts';
+import { readDeadLetterRecords, retryOrDropLetter } from '../../../src/platform/dead-letters.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import { canonicalJson, type Id } from '../../../src/core/kernel/index.ts';
 import type { Commit } from '../../../src/core/ports/index.ts';
@@ -53,7 +53,7 @@ it('a retry while nobody holds the store is noted, and the host hands it in thro
   const { world, letter } = poisoned();
   const at = await stored(letter);
   expect(await retryOrDropLetter(at, letter.key, 'retry')).toEqual({ ok: true, value: 'noted' });
-  const [noted] = readDeadLetters(at.store);
+  const [noted] = readDeadLetterRecords(at.store);
   expect(noted).toEqual({ ...letter, retry: true });
   const b = world.hosts.get(B)!;
   const record = b.records.get(`host/dead/${letter.key}`)!;
@@ -91,9 +91,9 @@ it('what a room gives up is a dead letter with its tries, and comes back for the
 
 it('a drop is written to the store and to its ledger; a letter that is gone is said to be', async () => {
   const at = await stored(poisoned().letter);
-  const { key } = readDeadLetters(at.store)[0]!;
+  const { key } = readDeadLetterRecords(at.store)[0]!;
   expect(await retryOrDropLetter(at, key, 'drop')).toEqual({ ok: true, value: 'dropped' });
-  expect(readDeadLetters(at.store)).toEqual([]);
+  expect(readDeadLetterRecords(at.store)).toEqual([]);
   expect(verifyLedger(at.store)).toMatchObject({ sound: true, entries: 1 });
   expect(readJournal(at.store).at(-1)).toMatchObject({ gaps: [], commits: [{ sequence: 1, inputs: [] }] });
   expect(await retryOrDropLetter(at, key, 'drop')).toMatchObject({ ok: false, problem: { kind: 'refused' } });
@@ -102,7 +102,7 @@ it('a drop is written to the store and to its ledger; a letter that is gone is s
 it('the verb lists, shows, retries and drops, by the end of a key', async () => {
   const { letter } = poisoned();
   const { store } = await stored(letter);
-  const fleet: Partial<Fleet> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetters(store) }) };
+  const fleet: Partial<Fleet> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }) };
   const call = async (...words: string[]): Promise<{ code: number; out: string; err: string }> =>
     skein(['dlq', ...words, '--run', '1'], { world: fleetOf(fleet), env: { NO_COLOR: '1' } }).done;
   expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*corrupt/);
@@ -110,9 +110,9 @@ it('the verb lists, shows, retries and drops, by the end of a key', async () => 
   expect(JSON.parse(out)).toMatchObject({ schema: 'skein.dead-letters.v1', letters: [{ key: letter.key }] });
   expect((await call('show', '1')).out).toContain('cannot yet');
   expect((await call('retry', letter.key)).out).toContain('will be retried');
-  expect(readDeadLetters(store)).toMatchObject([{ retry: true }]);
+  expect(readDeadLetterRecords(store)).toMatchObject([{ retry: true }]);
   expect((await call('drop', '01')).code).toBe(0);
-  expect(readDeadLetters(store)).toEqual([]);
+  expect(readDeadLetterRecords(store)).toEqual([]);
   expect(await call('retry', 'nothing')).toMatchObject({ code: 2 });
   expect(await call('retry')).toMatchObject({ code: 2 });
   expect(await call('eat')).toMatchObject({ code: 2 });

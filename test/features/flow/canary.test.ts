@@ -3,7 +3,13 @@
  * is rolled back and never called again, and whoever waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import { type AgentPayload, type FlowAgent, FlowActor, type Release, type Completed } from '../../../src/features/flow/core/index.ts';
+import {
+  type AgentPayload,
+  type FlowAgent,
+  FlowActor,
+  type Release,
+  type Completed,
+} from '../../../src/features/flow/core/index.ts';
 import type { Outcome, Actor } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,

@@ -3,7 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { acceptPayload, referencedBlob, loadPayload, readPayloadSync, storePayload } from '../../../src/features/flow/payloads.ts';
+import {
+  acceptPayload,
+  referencedBlob,
+  loadPayload,
+  readPayloadSync,
+  storePayload,
+} from '../../../src/features/flow/payloads.ts';
 import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
 import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/core/protocol/index.ts';
 import { ANY_SHAPE } from '../../../src/core/protocol/wire.ts';

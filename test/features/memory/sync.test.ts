@@ -72,7 +72,10 @@ it('the command shows progress after a moment: redrawn on a terminal, as lines e
   const progress = { phase: 'transferring', scope: 'universal', scopesDone: 1, scopes: 2, sentBytes: 1, receivedBytes: 20 };
   const shown = (isTTY) => {
     let [now, text] = [0, ''];
-    const { show, end } = syncProgressDisplay({ now: () => now, stderr: { isTTY, columns: 80, write: (more) => (text += more) } });
+    const { show, end } = syncProgressDisplay({
+      now: () => now,
+      stderr: { isTTY, columns: 80, write: (more) => (text += more) },
+    });
     for (now of [100, 600, 700]) show(progress);
     end();
     return text;

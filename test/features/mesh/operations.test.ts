@@ -252,7 +252,8 @@ test('whoever dies at a task ends it at once', () => {
 });
 
 test('whoever is at something for seconds is no failure, and no breaker opens', () => {
-  const work: MeshFaultHooks['work'] = (_, { operation }, into) => void (into.serviceUs += operation === 'slow#0' ? 10_000_000 : 0);
+  const work: MeshFaultHooks['work'] = (_, { operation }, into) =>
+    void (into.serviceUs += operation === 'slow#0' ? 10_000_000 : 0);
   const begins = [{ operation: 'slow' }, {}, {}].map((each) => ({ strategy: 'pipelined' as const, ...each }));
   const [slow, , next] = results(begins, { calm: true, plant: { work } });
   expect(slow!.phases[0]!.committed).toBe(0);

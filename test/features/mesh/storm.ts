@@ -13,7 +13,10 @@ const WINDOW_MS = 40;
 /** What clocks may be off by and still be called in time: both bounds. */
 const SLACK_MS = 25;
 
-export function storm(seed: string, plant: MeshFaultHooks = {}): { readonly findings: readonly string[]; readonly committed: number } {
+export function storm(
+  seed: string,
+  plant: MeshFaultHooks = {},
+): { readonly findings: readonly string[]; readonly committed: number } {
   const random = seededRandom(`storm/${seed}`);
   const share = (): number => [0, 0, 0.001, 0.01, 0.05][random.below(5)]!;
   const faults = {

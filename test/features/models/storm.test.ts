@@ -49,7 +49,8 @@ const PLANTED: readonly (readonly [bug: string, rule: string, plant: (router: Re
     'needless',
     (router) =>
       but(router, {
-        recordHealthCheck: (server, answered, models, now) => void (answered && now > 0 ? null : router.recordHealthCheck(server, answered, models, now)),
+        recordHealthCheck: (server, answered, models, now) =>
+          void (answered && now > 0 ? null : router.recordHealthCheck(server, answered, models, now)),
       }),
   ],
 ];

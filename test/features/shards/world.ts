@@ -354,7 +354,12 @@ export class FleetWorld implements Scenario {
   }
 
   /** A handler of a shard with the role stops as soon as the lease is lost. */
-  *#work(me: string, call: fleet.WorkCall, scene: SimActivityContext, host: SimHost): Generator<ActivityStep, Outcome<string>, void> {
+  *#work(
+    me: string,
+    call: fleet.WorkCall,
+    scene: SimActivityContext,
+    host: SimHost,
+  ): Generator<ActivityStep, Outcome<string>, void> {
     const act = this.#act(me, call, scene, host);
     if (!ROLE.some((n) => addressOf(n) === me)) return yield* act;
     const lost = { status: 'cancelled', detail: 'the role was lost' } as const;

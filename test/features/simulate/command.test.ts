@@ -40,11 +40,14 @@ describe('skein simulate', () => {
   });
 
   it('gives a seed the same hash without any compiler', () => {
-    const program = withoutTypes(['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts'], ([entry, checking]) => [
-      `import '${checking}';`,
-      `import { referenceFleet } from '${entry}';`,
-      `console.log(referenceFleet.runFleet(referenceFleet.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,
-    ]);
+    const program = withoutTypes(
+      ['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts'],
+      ([entry, checking]) => [
+        `import '${checking}';`,
+        `import { referenceFleet } from '${entry}';`,
+        `console.log(referenceFleet.runFleet(referenceFleet.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,
+      ],
+    );
     try {
       expect(execFileSync(process.execPath, ['--jitless', program.path], { encoding: 'utf8' }).trim()).toBe(hashHere());
     } finally {

@@ -289,7 +289,11 @@ describe('a fork', () => {
       expect.stringContaining(words),
     );
     expect(ledgerDiscrepancies({ ...view, tasks: lies }, written)).toEqual([then, hash]);
-    expect(ledgerDiscrepancies({ ...view, tasks: [] }, written)).toEqual([then, expect.stringContaining('the records have 0'), hash]);
+    expect(ledgerDiscrepancies({ ...view, tasks: [] }, written)).toEqual([
+      then,
+      expect.stringContaining('the records have 0'),
+      hash,
+    ]);
     const older = written.map((entry) => {
       const {
         sums,

@@ -134,7 +134,9 @@ describe('the hub of a socket bus', () => {
     });
     const why = await new Promise((resolve) => {
       const onBroken = (...said: unknown[]): void => resolve(said);
-      new SocketTrust({ ...options, identity: member(CHILD).identity, onBroken }, true).link(there!, nameOf(HUB), on).startHandshake();
+      new SocketTrust({ ...options, identity: member(CHILD).identity, onBroken }, true)
+        .link(there!, nameOf(HUB), on)
+        .startHandshake();
     });
     expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host reported: no place' }, nameOf(HUB), true]);
   });

@@ -44,7 +44,8 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       pruned: () => applyPrunings(database, host),
       tamper: (text, replacement) => database.query(replace, [host.id, text, replacement]),
       crash,
-      lives: async () => groupByIncarnation(await inSnapshot(database, (within) => Array.fromAsync(journalIn(within, host, WHOLE_LOG))), 0),
+      lives: async () =>
+        groupByIncarnation(await inSnapshot(database, (within) => Array.fromAsync(journalIn(within, host, WHOLE_LOG))), 0),
       wait: (promise) => promise,
       dispose: () => Promise.all(stores.map(crash)),
     };

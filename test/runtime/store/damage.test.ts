@@ -423,9 +423,9 @@ describe('a witness', () => {
     const other = new WitnessFile(witness);
     const note = verifyLedger(path).checkpoint!;
     const { checkpoint } = parseNote(note)!;
-    expect(other.countersignOffer({ name: 'run/1', checkpoint, note, prove: () => ({ before: 0, path: [] }) }, 1_700_000_000_000).ok).toBe(
-      true,
-    );
+    expect(
+      other.countersignOffer({ name: 'run/1', checkpoint, note, prove: () => ({ before: 0, path: [] }) }, 1_700_000_000_000).ok,
+    ).toBe(true);
     other.close();
     expect(verifyLedger(path, { witness })).toMatchObject({ sound: true, witnessed: { at: 1_700_000_000_000 } });
   });

@@ -18,7 +18,9 @@ process.on('disconnect', () => void warden.close());
 process.on('message', (request: Request) => void run(request));
 
 async function run({ id, script, checkout, temp, sandbox, access, baseline, passed = {}, options }: Request) {
-  const confined = confiner({ places: repositoryPlaces(repository), access })('test', repository, { exec: warden.exec } as ActivityIo);
+  const confined = confiner({ places: repositoryPlaces(repository), access })('test', repository, {
+    exec: warden.exec,
+  } as ActivityIo);
   const from = { ...process.env, ...passed };
   const stop = new AbortController();
   const result = await (baseline ? seedingCaches(confined) : confined).exec(['sh', '-c', script], {

@@ -66,7 +66,9 @@ describe('a warden', () => {
 
   it('never runs a held program whose warden dies before releasing it', async () => {
     const trace = join(place.home, 'ran');
-    const child = spawn('/bin/sh', ['-c', WAIT_FOR_RELEASE, 'held', 'touch', trace], { stdio: ['ignore', 'ignore', 'ignore', 'pipe'] });
+    const child = spawn('/bin/sh', ['-c', WAIT_FOR_RELEASE, 'held', 'touch', trace], {
+      stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+    });
     const code = new Promise((resolve) => void child.once('exit', resolve));
     (child.stdio[3] as Writable).destroy();
     expect(await code).toBe(125);

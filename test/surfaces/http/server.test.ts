@@ -149,7 +149,8 @@ test('a silent stream sends heartbeats and loses no event', async () => {
     yield 'event';
   }
   const seen = [];
-  for await (const chunk of toResponseStream(source(), 'beat', 1)) if (seen.push(Buffer.from(chunk).toString()) === 2) gate.resolve();
+  for await (const chunk of toResponseStream(source(), 'beat', 1))
+    if (seen.push(Buffer.from(chunk).toString()) === 2) gate.resolve();
   expect(seen.join(' ')).toMatch(/^beat (beat )+event$/);
 });
 

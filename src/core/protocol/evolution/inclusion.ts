@@ -105,7 +105,8 @@ export class Inclusion {
     if (Array.isArray(schema.allOf)) for (const each of schema.allOf) failure ??= fitsGoal(part(each));
     if (Array.isArray(schema.anyOf)) failure ??= this.#union(clause, schema.anyOf.map(part), path, depth, splits, false);
     if (Array.isArray(schema.oneOf)) failure ??= this.#union(clause, schema.oneOf.map(part), path, depth, splits, true);
-    if (schema.not !== undefined && failure === null && !this.#isDisjoint(clause, part(schema.not), depth)) failure = { path, rule: 'not' };
+    if (schema.not !== undefined && failure === null && !this.#isDisjoint(clause, part(schema.not), depth))
+      failure = { path, rule: 'not' };
     if (schema.if !== undefined) {
       const condition = part(schema.if);
       const branch = (with_: Part, then: unknown): NotShown | null =>
@@ -189,7 +190,8 @@ export class Inclusion {
     const allCasesFit = (pieces: readonly SchemaObject[]): boolean =>
       pieces.length > 0 &&
       pieces.every(
-        (piece) => this.#allClausesFit([...clause.origin, { schema: piece, of: NO_BUNDLE }], goal, path, depth, splits + 1) === null,
+        (piece) =>
+          this.#allClausesFit([...clause.origin, { schema: piece, of: NO_BUNDLE }], goal, path, depth, splits + 1) === null,
       );
     if (clause.kind === 'number') return allCasesFit(this.#splitRange(clause, parts));
     if (clause.kind === 'array' && clause.max <= 8) {
@@ -207,9 +209,16 @@ export class Inclusion {
         continue;
       }
       const alternatives = toClauses(own, this.#effort);
-      const kinds = new Set(alternatives.map((alternative) => (alternative.kind === 'value' ? jsonType(alternative.value) : alternative.kind)));
-      if (alternatives.length > 1 && alternatives.length <= SPLIT_CASES_MAX && alternatives.every((alternative) => alternative.kind === 'value')) {
-        if (allCasesFit(alternatives.map((alternative) => ({ properties: { [name]: { const: alternative.value } } })))) return true;
+      const kinds = new Set(
+        alternatives.map((alternative) => (alternative.kind === 'value' ? jsonType(alternative.value) : alternative.kind)),
+      );
+      if (
+        alternatives.length > 1 &&
+        alternatives.length <= SPLIT_CASES_MAX &&
+        alternatives.every((alternative) => alternative.kind === 'value')
+      ) {
+        if (allCasesFit(alternatives.map((alternative) => ({ properties: { [name]: { const: alternative.value } } }))))
+          return true;
       } else if (kinds.size > 1 && allCasesFit([...kinds].map((type) => ({ properties: { [name]: { type } } })))) return true;
     }
     return false;
@@ -367,7 +376,11 @@ export class Inclusion {
     for (let bits = 0; bits < 1 << patterns.length; bits++) {
       const matched = new Set(patterns.filter((_, i) => (bits & (1 << i)) !== 0));
       if (!this.#isPossibleName(matched, patterns)) continue;
-      const failure = below(propertyConstraints(clause, null, matched), propertyConstraints(outer, null, matched), [...matched][0] ?? '*');
+      const failure = below(
+        propertyConstraints(clause, null, matched),
+        propertyConstraints(outer, null, matched),
+        [...matched][0] ?? '*',
+      );
       if (failure !== null) return failure;
     }
     return null;
@@ -401,7 +414,8 @@ export class Inclusion {
     this.#effort.spend();
     if (clause.kind === 'value') return false;
     if (clause.kind === 'object') {
-      for (const name of clause.required) if (this.#isEmptyPart(propertyConstraints(clause, name, new Set()), depth + 1)) return true;
+      for (const name of clause.required)
+        if (this.#isEmptyPart(propertyConstraints(clause, name, new Set()), depth + 1)) return true;
     }
     if (clause.kind === 'array') {
       for (let i = 0; i < Math.min(clause.min, 8); i++) if (this.#isEmptyPart(itemAt(clause, i), depth + 1)) return true;

@@ -155,7 +155,11 @@ export class Samples {
       let known = items.get(place);
       if (known === undefined) {
         const below = hints.flatMap((hint) =>
-          childHints(hint, (schema) => [(schema.prefixItems as JsonSchema[] | undefined)?.[place], schema.items, schema.contains]),
+          childHints(hint, (schema) => [
+            (schema.prefixItems as JsonSchema[] | undefined)?.[place],
+            schema.items,
+            schema.contains,
+          ]),
         );
         known = this.#generate(itemAt(clause, place), below, depth + 1, this.#size.place);
         items.set(place, known);

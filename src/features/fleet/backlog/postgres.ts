@@ -30,7 +30,8 @@ export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSig
       table: 'skein.fleet_backlog',
       exists: () => true,
       query: (text, values) => retryDuringOutage(() => database.query(text, values), giveUp),
-      seal: async (json) => (cipher === null ? json : ENCRYPTED_PREFIX + cipher.encryptBytes(Buffer.from(json)).toString('base64')),
+      seal: async (json) =>
+        cipher === null ? json : ENCRYPTED_PREFIX + cipher.encryptBytes(Buffer.from(json)).toString('base64'),
       open: async (stored) =>
         cipher !== null && stored.startsWith(ENCRYPTED_PREFIX)
           ? (await cipher.decryptBytes(Buffer.from(stored.slice(ENCRYPTED_PREFIX.length), 'base64'))).toString()

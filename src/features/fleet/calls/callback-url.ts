@@ -7,7 +7,9 @@ export function callbackMethod(fleet: string, { callback }: AgentContext): Agent
   return async (options) => {
     const created = await callback(options);
     // `url` is a getter, so an application that serves the token on its own route does not need `SKEIN_PUBLIC_URL`.
-    return Object.defineProperty(created, 'url', { get: () => `${publicUrl()}/api/v1/fleets/${fleet}/callbacks/${created.token}` });
+    return Object.defineProperty(created, 'url', {
+      get: () => `${publicUrl()}/api/v1/fleets/${fleet}/callbacks/${created.token}`,
+    });
   };
 }
 

@@ -115,7 +115,10 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
   }
   if (store === undefined) return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   const { connectToNodes } = await import('../cluster/fleet-connection.ts');
-  return createFleetClient((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection, home);
+  return createFleetClient(
+    (await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection,
+    home,
+  );
 }
 
 export function createMeshClient(connection: FleetConnection): MeshClient {
@@ -123,7 +126,11 @@ export function createMeshClient(connection: FleetConnection): MeshClient {
 }
 
 /** Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. */
-export function createFleetClient(connection: FleetConnection, home: string | null = null, queueing?: QueueingConnection): FleetClient {
+export function createFleetClient(
+  connection: FleetConnection,
+  home: string | null = null,
+  queueing?: QueueingConnection,
+): FleetClient {
   const access = remoteAccess((request) => connection.request(request));
   const send = async (
     contract: Contract,
@@ -156,7 +163,9 @@ export function createFleetClient(connection: FleetConnection, home: string | nu
       const deadline = callOptions.timeoutMs === undefined ? undefined : AbortSignal.timeout(callOptions.timeoutMs);
       const signal = AbortSignal.any([callOptions.signal, deadline].filter((one) => one !== undefined));
       return connection.request<never>({ op: 'result', id }, signal).catch((error: unknown) => {
-        throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${callOptions.timeoutMs} ms`) : error;
+        throw error === deadline?.reason
+          ? new TimeoutError(`message ${id} has not ended within ${callOptions.timeoutMs} ms`)
+          : error;
       });
     },
     async signal(id: string, signal: Contract | string, data?: unknown, key: string = randomUUID()) {

@@ -99,7 +99,11 @@ export function createClient(options: ClientOptions): HttpClient {
   const decide = async (id: string, decision: string, body: object = {}): Promise<void> =>
     void (await http.json({ path: `/approvals/${segment(id)}/${decision}`, body }));
   async function* events<T>(id: string, { after, agent, signal }: StreamOptions): AsyncGenerator<StreamEvent<T>> {
-    for await (const event of http.events<StreamEvent<T>>({ path: messagePath(id, '/stream'), query: { after, agent }, signal })) {
+    for await (const event of http.events<StreamEvent<T>>({
+      path: messagePath(id, '/stream'),
+      query: { after, agent },
+      signal,
+    })) {
       yield event;
       if (event.type === 'end') return;
     }

@@ -142,7 +142,9 @@ export class Transport {
     signal?.throwIfAborted();
     signal?.addEventListener('abort', abort);
     try {
-      const response = await withIdleTimeout(send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init));
+      const response = await withIdleTimeout(
+        send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init),
+      );
       if (!response.ok) throw problemToError(parseProblem(response.status, await withIdleTimeout(response.text())));
       if (response.body === null) return;
       const [reader, decoder] = [response.body.getReader(), new TextDecoder()];

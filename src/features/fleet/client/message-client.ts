@@ -112,6 +112,8 @@ export class MessageClient {
 
   /** Reads the pending approvals. Concurrent callers share one request. */
   #readApprovals(): Promise<readonly PendingRequest[]> {
-    return (this.#approvalsRequest ??= this.#connection.request<PendingRequest[]>({ op: 'approvals' }).finally(() => (this.#approvalsRequest = null)));
+    return (this.#approvalsRequest ??= this.#connection
+      .request<PendingRequest[]>({ op: 'approvals' })
+      .finally(() => (this.#approvalsRequest = null)));
   }
 }

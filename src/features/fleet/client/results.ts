@@ -54,7 +54,8 @@ export async function endedResults(
   } finally {
     stop.abort(REQUEST_ENDED);
   }
-  for (const [, outcome] of ended) if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+  for (const [, outcome] of ended)
+    if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
   return takeBatch(ended);
 }
 

@@ -20,7 +20,7 @@ import type { OnBehalf, SendOptions } from '../../flow/send-options.ts';
 import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/api.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
-import type { UserRequest } from '../users/methods.ts';
+import type { UserRequest } from '../users/jobs.ts';
 
 export type { SignalState } from '../../flow/core/steps.ts';
 

@@ -42,7 +42,13 @@ export class Asker {
   #isClosed = false;
 
   /** `problem` returns the reason why the transport is down, if it is, for the error message after a timeout. */
-  constructor(database: Queryable, fleet: FleetSettings, roster: Roster, transport: EnvelopeTransport, problem: () => string | null) {
+  constructor(
+    database: Queryable,
+    fleet: FleetSettings,
+    roster: Roster,
+    transport: EnvelopeTransport,
+    problem: () => string | null,
+  ) {
     this.#database = database;
     this.#fleet = fleet;
     this.#roster = roster;

@@ -17,7 +17,8 @@ export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOw
   const eligible = new Map(owners.map(({ host }) => [host, eligibleFor(host, up)]));
   const plan = new Map<string, string | null>(owners.map(({ host }) => [host, null]));
   const hostCount = (node: string): number => load.get(node)!;
-  const leastLoadedNode = (host: string): string | undefined => eligible.get(host)!.toSorted((a, b) => hostCount(a) - hostCount(b))[0];
+  const leastLoadedNode = (host: string): string | undefined =>
+    eligible.get(host)!.toSorted((a, b) => hostCount(a) - hostCount(b))[0];
   const move = (host: string, to: string): void => {
     const from = plan.get(host) ?? null;
     if (from !== null) load.set(from, hostCount(from) - 1);
@@ -28,7 +29,8 @@ export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOw
   for (const { host, node } of owners) if (node !== null && eligible.get(host)!.includes(node)) move(host, node);
   const unowned = owners.map(({ host }) => host).filter((host) => plan.get(host) === null && eligible.get(host)!.length > 0);
   // Place the hosts with the fewest eligible nodes first, so that the others can fill the gaps.
-  for (const host of unowned.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length)) move(host, leastLoadedNode(host)!);
+  for (const host of unowned.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length))
+    move(host, leastLoadedNode(host)!);
   // Rebalance. Each move lowers the sum of the squared loads, so the loop terminates. On a tie, prefer a host that had no owner,
   // since moving it costs no handover.
   const movable = [...new Set([...unowned, ...plan.keys()])].filter((host) => plan.get(host) !== null);

@@ -45,7 +45,8 @@ export async function checkCluster(options: CheckClusterOptions): Promise<readon
       found.push(...(await checkFleet(fleet, await readRoster(database, fleet.name), options, nats?.ok)));
     for (const fleet of fleets.length > 0 ? fleets : [null])
       found.push(...(await checkKey(database, fleet?.name ?? null, options.security)));
-    const emptyNote = fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
+    const emptyNote =
+      fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
     checks.push(check('postgres', null, `PostgreSQL at ${database.name} answers${emptyNote}`), ...found);
   } catch (error) {
     checks.push({ name: 'postgres', ok: false, detail: errorMessage(error) });

@@ -65,11 +65,14 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       }),
     );
     const { seal, cipher, spiffeId } = admission;
-    const messenger = nats === undefined ? null : closeLater(await Messenger.connect(withNatsSecurity(nats, security), fleet, seal));
+    const messenger =
+      nats === undefined ? null : closeLater(await Messenger.connect(withNatsSecurity(nats, security), fleet, seal));
     await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
-    const heartbeatDatabase = closeLater(await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }));
+    const heartbeatDatabase = closeLater(
+      await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }),
+    );
     const parts = {
       name,
       session,

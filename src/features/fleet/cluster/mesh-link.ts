@@ -139,7 +139,9 @@ export class ClusterMeshLink implements MeshLink {
       if (isCandidate || wasOwn) void node.announce();
     }
     this.#root?.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
-    this.#compressionPeers = new Set(this.#sectors().flatMap(({ session }) => (this.#compressionPeers.has(session) ? session : [])));
+    this.#compressionPeers = new Set(
+      this.#sectors().flatMap(({ session }) => (this.#compressionPeers.has(session) ? session : [])),
+    );
     const hasChanged = lease?.term !== this.#lease?.term;
     this.#lease = lease;
     if (hasChanged && lease !== null) handlers.onRootChanged();

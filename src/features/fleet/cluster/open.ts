@@ -81,7 +81,9 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       // The file is from before the fleet was migrated to the cluster.
       const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
       const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
-      const users = addPlugin(startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }));
+      const users = addPlugin(
+        startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }),
+      );
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       addPlugin({ close: node.serve({ fleet: (request) => server.answer(request) }) });

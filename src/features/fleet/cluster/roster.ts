@@ -82,7 +82,9 @@ export async function removeNode(database: Queryable, fleet: string, session: st
 }
 
 export async function forgetDeadNodes(database: Queryable, fleet: string): Promise<void> {
-  await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_NODE_RETENTION}`, [fleet]);
+  await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_NODE_RETENTION}`, [
+    fleet,
+  ]);
 }
 
 /** The host leases of one session. */

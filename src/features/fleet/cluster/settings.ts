@@ -40,7 +40,11 @@ export async function ensureFleetSettings(database: Database, name: string, want
 }
 
 /** Describes how the requested settings conflict with the stored ones, or returns null if they do not. */
-export function describeSettingsConflict(stored: FleetSettings, { partitions, leaseMs }: WantedSettings, hasNodes: boolean): string | null {
+export function describeSettingsConflict(
+  stored: FleetSettings,
+  { partitions, leaseMs }: WantedSettings,
+  hasNodes: boolean,
+): string | null {
   if (partitions !== undefined && partitions !== stored.partitions)
     return `the fleet ${stored.name} was created with ${stored.partitions} partitions, not ${partitions}, and their number is fixed: leave out --partitions`;
   if (leaseMs !== undefined && leaseMs !== stored.leaseMs && hasNodes)

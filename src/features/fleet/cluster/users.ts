@@ -32,7 +32,8 @@ export function startUsers(
       if (!answer.ok) throw new Error(answer.detail);
       return answer['slice'];
     });
-  const rejectAsDown = (): Promise<never> => Promise.reject(new Error('it is down, and erases its own files when it next starts'));
+  const rejectAsDown = (): Promise<never> =>
+    Promise.reject(new Error('it is down, and erases its own files when it next starts'));
   const holders = async (): Promise<Holders> => ({
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({

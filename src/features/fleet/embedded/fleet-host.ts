@@ -43,7 +43,13 @@ export class FleetHost {
         onOutput: (output) => {
           const { number, message } = output;
           this.log.wake();
-          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation, ...pickTraceContext(message) });
+          report?.({
+            kind: 'output',
+            number,
+            type: message.type,
+            correlation: message.correlation,
+            ...pickTraceContext(message),
+          });
           return options.onOutput?.(output);
         },
         onApproval(request) {

@@ -88,7 +88,10 @@ export class FleetShard implements RemoteCalls {
         if (isNeeded()) return void (await this.open());
       } catch (error) {
         failures += 1;
-        process.emitWarning(`other shards cannot call the fleet ${this.#definition.name}: ${errorMessage(error)}`, 'SkeinWarning');
+        process.emitWarning(
+          `other shards cannot call the fleet ${this.#definition.name}: ${errorMessage(error)}`,
+          'SkeinWarning',
+        );
       }
     }
   }
@@ -107,7 +110,11 @@ export class FleetShard implements RemoteCalls {
     });
   }
 
-  async #request(type: string, data: unknown, { agent, userKey, correlation, idempotencyKey, signal }: Caller): Promise<NeedAnswer> {
+  async #request(
+    type: string,
+    data: unknown,
+    { agent, userKey, correlation, idempotencyKey, signal }: Caller,
+  ): Promise<NeedAnswer> {
     const { capabilityOf } = await import('../../shards/index.ts');
     this.#stopping.throwIfAborted();
     const shard = await this.open();

@@ -7,8 +7,24 @@ import type { Client } from '@a2a-js/sdk/client';
 import { checkOptions, is, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { applyAnswer, excerpt, external, type ExternalHandler, attemptMetadata, declaredOutputs, expectedResultSchema } from './answer.ts';
-import { ENDPOINT_RULES, type EndpointOptions, responseError, buildRequestHeaders, describeUrl, request, parseEndpointUrl } from './endpoint.ts';
+import {
+  applyAnswer,
+  excerpt,
+  external,
+  type ExternalHandler,
+  attemptMetadata,
+  declaredOutputs,
+  expectedResultSchema,
+} from './answer.ts';
+import {
+  ENDPOINT_RULES,
+  type EndpointOptions,
+  responseError,
+  buildRequestHeaders,
+  describeUrl,
+  request,
+  parseEndpointUrl,
+} from './endpoint.ts';
 
 const POLL_MS = { first: 50, max: 2000 } as const;
 const CANCEL_MS = 2000;
@@ -123,7 +139,9 @@ class RemoteAgent {
     } catch (error) {
       if (error instanceof NonRetryableError) throw error;
       const isFinal = error instanceof Error && FINAL_ERRORS.test(error.name);
-      throw new (isFinal ? NonRetryableError : Error)(`${this.#label} did not accept the message: ${excerpt(errorMessage(error))}`);
+      throw new (isFinal ? NonRetryableError : Error)(
+        `${this.#label} did not accept the message: ${excerpt(errorMessage(error))}`,
+      );
     }
   }
 

@@ -114,7 +114,9 @@ export function requireContract(contracts: readonly Contract[], type: unknown, a
   const contract = contracts.find((one) => one.type === type);
   if (contract !== undefined) return contract;
   const known = contracts.map((one) => one.type).join(', ') || 'none';
-  throw new NonRetryableError(`${action} a message whose "contract" is ${describeValue(type)}, which is not in ${list} (${known})`);
+  throw new NonRetryableError(
+    `${action} a message whose "contract" is ${describeValue(type)}, which is not in ${list} (${known})`,
+  );
 }
 
 /**

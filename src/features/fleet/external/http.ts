@@ -1,7 +1,15 @@
 /** A handler that passes each message to an HTTP endpoint. */
 import { checkOptions } from '../../../core/kernel/index.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer } from './answer.ts';
-import { ENDPOINT_RULES, type EndpointOptions, responseError, buildRequestHeaders, describeUrl, request, parseEndpointUrl } from './endpoint.ts';
+import {
+  ENDPOINT_RULES,
+  type EndpointOptions,
+  responseError,
+  buildRequestHeaders,
+  describeUrl,
+  request,
+  parseEndpointUrl,
+} from './endpoint.ts';
 
 /** The options of `http`. */
 export type HttpOptions = EndpointOptions;

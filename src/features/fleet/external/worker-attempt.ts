@@ -120,7 +120,8 @@ export class WorkerAttempt {
     const { type, request } = line;
     if (type === 'done') this.#finish({ result: checkResult(this.#label, line['result'], ctx) });
     // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
-    else if (type === 'error') this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
+    else if (type === 'error')
+      this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
     else if (type === 'emit') emitOutput(this.#label, line['contract'], line['data'], ctx);
     else if (type === 'state') ctx.setState(line['value'] ?? null);
     else if (type === 'spend') this.#spend(line);

@@ -21,7 +21,11 @@ export function flagMethod(
     checkOptions<ReadFlagOptions>('flag', options, { key: is.string });
     const { key } = options;
     const run = async (): Promise<FlagValue> =>
-      resolveFlagValue(flag, (await store?.read())?.get(flag.name), key === undefined ? defaultRolloutKey(ctx, agent) : JSON.stringify(key));
+      resolveFlagValue(
+        flag,
+        (await store?.read())?.get(flag.name),
+        key === undefined ? defaultRolloutKey(ctx, agent) : JSON.stringify(key),
+      );
     return ctx.step(`flag ${flag.name}`, run, { ledger: true });
   };
   return { flag: read as AgentContext['flag'] };

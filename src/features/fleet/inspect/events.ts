@@ -11,7 +11,15 @@ import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { errorInfo, type Failure, type ModelNote, type RunOutcome } from '../../flow/core/index.ts';
-import { type EntryFact, type Facts, type MessageFact, commitScopedKey, type CommitPosition, type ReportFact, type StepFact } from './facts.ts';
+import {
+  type EntryFact,
+  type Facts,
+  type MessageFact,
+  commitScopedKey,
+  type CommitPosition,
+  type ReportFact,
+  type StepFact,
+} from './facts.ts';
 import type { StoredValue } from './values.ts';
 
 export interface Cost {
@@ -168,7 +176,11 @@ export class Timeline {
     } else if (attempt !== undefined) {
       progress.readyAt = fact.at;
       const outcome = this.#facts.outcomes.get(commitScopedKey(fact, item));
-      const { status, detail = '', result } = outcome === undefined ? { status: String(fact.body['status']) } : describeOutcome(outcome);
+      const {
+        status,
+        detail = '',
+        result,
+      } = outcome === undefined ? { status: String(fact.body['status']) } : describeOutcome(outcome);
       const value = result == null ? null : { stored: result, blobs: fact.partition.blobs };
       Object.assign(attempt, { durationMs: fact.at - attempt.at, entry: fact.index, status, detail, value });
       if (outcome?.status === 'failed' && outcome.data !== undefined) attempt.error = (outcome.data as unknown as Failure).error;
@@ -332,7 +344,11 @@ function splitItemKey(item: string): Pick<TimelineEvent, 'agent' | 'message'> {
   return { agent: item.slice(0, -33), message: item.slice(-32) };
 }
 
-function describeOutcome(outcome: Outcome): { readonly status: string; readonly detail?: string; readonly result?: Json | undefined } {
+function describeOutcome(outcome: Outcome): {
+  readonly status: string;
+  readonly detail?: string;
+  readonly result?: Json | undefined;
+} {
   if (outcome.status === 'refused')
     return outcome.ask === undefined ? { status: 'refused', detail: outcome.refusal.detail } : { status: 'held' };
   if (outcome.status !== 'done') return outcome;

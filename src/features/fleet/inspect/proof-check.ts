@@ -63,7 +63,10 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
     const reported = reports.flatMap((messages) => messages ?? []);
     const untrustedReports = reports.filter((messages) => messages === null).length;
     for (const { signedBy } of reported) signers.add(signedBy);
-    requireValid(facts.length + reported.length > 0, untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing');
+    requireValid(
+      facts.length + reported.length > 0,
+      untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing',
+    );
     for (const [name, content] of Object.entries(proof.blobs))
       requireValid(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
     return {
@@ -74,7 +77,10 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
       untrustedReports,
     };
   } catch (error) {
-    return { sound: false, finding: error instanceof InvalidProofError ? error.message : `it is malformed: ${errorMessage(error)}` };
+    return {
+      sound: false,
+      finding: error instanceof InvalidProofError ? error.message : `it is malformed: ${errorMessage(error)}`,
+    };
   }
 }
 
@@ -148,7 +154,8 @@ function verifyCommitParts(
     if (typeof part === 'string') return [];
     const { write, value = null, input, element } = JSON.parse(part[1]) as Partial<Record<string, Json>> & { write?: string[] };
     if (write === undefined) return [{ time, kind: 'input', key: null, value: input ?? element ?? null }];
-    for (const { sha256: name } of recordBlobRefs(JSON.stringify(value))) requireValid(name in blobs, `the blob ${name} is missing`);
+    for (const { sha256: name } of recordBlobRefs(JSON.stringify(value)))
+      requireValid(name in blobs, `the blob ${name} is missing`);
     return [{ time, kind: write[1]!, key: write[2]!, value }];
   });
 }

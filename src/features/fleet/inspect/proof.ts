@@ -79,7 +79,8 @@ async function addPartition(
   const found = await readAllMentions(partition, [...ids, ...facts.correlations]);
   const rows = new Map<string, JournalRow>();
   for (const row of found.inputs.map(sourceJournalRow)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
-  const isShown = (content: JournalPartContent): boolean => !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
+  const isShown = (content: JournalPartContent): boolean =>
+    !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
   await addCommits(proof, partition, [...rows.values()], isShown);
   for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
     if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))
@@ -117,7 +118,8 @@ export async function addCommits(
   rows: readonly JournalRow[],
   isShown: (content: JournalPartContent) => boolean,
 ): Promise<void> {
-  const rowDigestId = ({ incarnation, sequence }: JournalRow): string => digestId(partition.host.slice(-12), incarnation, sequence);
+  const rowDigestId = ({ incarnation, sequence }: JournalRow): string =>
+    digestId(partition.host.slice(-12), incarnation, sequence);
   const { entries: digests } = await readAllMentions(partition, rows.map(rowDigestId));
   const indexes = new Map(digests.map(({ header, index }) => [decodeLedgerHeader(header)?.id, index]));
   for (const row of rows) {

@@ -188,7 +188,10 @@ class WaitReader {
     };
     const account = budget && (await read<flow.KeyAccount>(flow.KEY_BUDGET_TABLE));
     const held = behind.flatMap(({ record }) => record.allowance ?? []);
-    if (budget !== undefined && flow.computeAllowance(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, held, 1, wanted) === null)
+    if (
+      budget !== undefined &&
+      flow.computeAllowance(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, held, 1, wanted) === null
+    )
       return { kind: 'budget', behind, ...this.#renewal(`the budget for each ${key}`, budget) };
     if (rateLimit === undefined) return { kind: 'queue', reason: `Queued for ${agent}` };
     const next =

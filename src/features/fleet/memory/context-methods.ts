@@ -126,7 +126,11 @@ export function memoryMethods(
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
       const { user } = ctx.message;
       beforeCommit(() =>
-        (rootStore.of?.(address) ?? rootStore).pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item),
+        (rootStore.of?.(address) ?? rootStore).pending.put(
+          key,
+          user === undefined ? request : { ...request, user: userHash(user) },
+          item,
+        ),
       );
     },
   };
@@ -143,7 +147,10 @@ export function memoryAgent(rootStore: RecallStore): Agent {
     const store = rootStore.of?.(author) ?? rootStore;
     await ctx.step(
       'learn',
-      () => store.learn(store.pending.get(key).then(withoutUser), callerFromContext(ctx, author), ctx.message.time).catch(markStorage),
+      () =>
+        store
+          .learn(store.pending.get(key).then(withoutUser), callerFromContext(ctx, author), ctx.message.time)
+          .catch(markStorage),
       { ledger: true },
     );
     await ctx.busy(store.pending.remove(key));

@@ -81,7 +81,8 @@ export class ActionRunner {
     if (veto === null) return participants;
     return participants.filter(({ member }) => {
       const reason = veto(member);
-      if (reason !== null) this.#options.report({ type: 'refused', run: operation.run, name: member, reason: truncateReason(reason) });
+      if (reason !== null)
+        this.#options.report({ type: 'refused', run: operation.run, name: member, reason: truncateReason(reason) });
       return reason === null;
     });
   }

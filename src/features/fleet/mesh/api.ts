@@ -73,7 +73,9 @@ export function meshFromTransport(
   ): Promise<ActResult> => {
     checkOptions<ActOptions>('act', options, ACT_RULES);
     const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, ...others } = options;
-    const serialized = JSON.parse(JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at })) as Partial<ActRequest>;
+    const serialized = JSON.parse(
+      JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at }),
+    ) as Partial<ActRequest>;
     const request = { ...serialized, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();
     try {

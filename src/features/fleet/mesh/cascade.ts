@@ -73,7 +73,10 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   if (last < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
   // A phase invites members by name, and a name is unique only on its node, so reject an ambiguous selection.
-  if (remaining.length > 0 && selectMembers(available, { ...shared, members: remaining.map(({ name }) => name) }).length > remaining.length)
+  if (
+    remaining.length > 0 &&
+    selectMembers(available, { ...shared, members: remaining.map(({ name }) => name) }).length > remaining.length
+  )
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
   // Members on nodes that did not report. They may have committed, so no later phase invites them.

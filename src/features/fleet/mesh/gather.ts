@@ -118,7 +118,12 @@ export class FleetGathers {
   }
 
   /** Lists the targets of a gather. With `isLocal`, it leaves out the agents and the members of other nodes. */
-  async #targets(original: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTarget[]> {
+  async #targets(
+    original: GatherRequest,
+    isLocal: boolean,
+    ended: AbortSignal,
+    durable?: DurableGather,
+  ): Promise<GatherTarget[]> {
     const { agents, joined } = this.#options;
     const { type } = original;
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));

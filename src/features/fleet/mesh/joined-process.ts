@@ -113,7 +113,9 @@ export class JoinedProcess {
       typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address, noDelay: true },
     ));
     this.#problem = 'it has not answered';
-    socket.on('error', (error) => (this.#problem = describeConnectError(error))).once('close', () => this.#onDisconnected(this.#problem));
+    socket
+      .on('error', (error) => (this.#problem = describeConnectError(error)))
+      .once('close', () => this.#onDisconnected(this.#problem));
     this.#send({ type: 'hello', version: FRAMES_VERSION, host: this.#id });
     readLines(socket, (text) => {
       let line: NodeLine;

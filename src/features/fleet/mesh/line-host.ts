@@ -69,7 +69,8 @@ export class LineHost {
     const handle = (input: HostInput): void => this.#driver.handle(input);
     if (step === 'prepare') {
       if (line.type === 'prepared') handle({ type: 'prepared', run, name });
-      if (line.type === 'failed') handle({ type: 'threw', run, name, reason: truncateReason(line.error), conflict: line.conflict });
+      if (line.type === 'failed')
+        handle({ type: 'threw', run, name, reason: truncateReason(line.error), conflict: line.conflict });
       if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
     } else if (step === 'commit' && line.type !== 'prepared') {
       const { clock } = this.#sector;

@@ -51,7 +51,9 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
     },
     async loadSector() {
       const [found] = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: [SECTOR_KEY] });
-      return found === undefined ? null : ((await loadPayload(blobs, found.value, SECTOR_DESCRIPTION)) as unknown as SectorRecord);
+      return found === undefined
+        ? null
+        : ((await loadPayload(blobs, found.value, SECTOR_DESCRIPTION)) as unknown as SectorRecord);
     },
     close: () => host.close(),
   };

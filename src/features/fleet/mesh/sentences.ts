@@ -147,7 +147,8 @@ class SentenceInterpreter {
     const { whole = [], split = [] } = Object.groupBy(namesIn(targets), (name) => (mixed.has(name) ? 'split' : 'whole'));
     const single = this.#membersMatching(split).flatMap((member) => (spared.has(member) ? [] : member.name));
     const shared = single.find((name) => mixed.has(name));
-    if (shared !== undefined) throw unclearError(`members of several nodes are called ${shared}: name sectors or clusters instead`);
+    if (shared !== undefined)
+      throw unclearError(`members of several nodes are called ${shared}: name sectors or clusters instead`);
     return [...whole, ...single];
   }
 

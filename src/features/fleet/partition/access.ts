@@ -44,7 +44,9 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
    * field, so the other partitions are tried next.
    */
   const byName = async (name: string): Promise<MessagePart[]> => {
-    const likely = new Set(['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent, order: 'key' }, name)));
+    const likely = new Set(
+      ['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent, order: 'key' }, name)),
+    );
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
       const found = await Promise.all(homes.map((home) => partsAt(home, deriveMessageId(name, home))));
       const index = found.findIndex((parts) => parts.length > 0);

@@ -15,7 +15,9 @@ export async function sendBlobs(
   { transfers }: TransferBatch,
   send: (request: PartitionRequest) => Promise<unknown>,
 ): Promise<void> {
-  const named = new Map(transfers.flatMap((one) => referencedBlob(transferPayload(one)) ?? []).map((blob) => [blob.sha256, blob]));
+  const named = new Map(
+    transfers.flatMap((one) => referencedBlob(transferPayload(one)) ?? []).map((blob) => [blob.sha256, blob]),
+  );
   // Send the parsed value and not its text, which would be escaped and could exceed the size limit of a request.
   for (const blob of named.values()) await send({ op: 'blob', value: JSON.parse((await blobs.get(blob)).toString()) as Json });
 }

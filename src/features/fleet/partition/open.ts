@@ -93,7 +93,13 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
     end();
     throw error;
   });
-  const served = new PartitionServer({ flow, client: await fleetHost.client, log: fleetHost.log, blobs, inputs: inputContracts(plan) });
+  const served = new PartitionServer({
+    flow,
+    client: await fleetHost.client,
+    log: fleetHost.log,
+    blobs,
+    inputs: inputContracts(plan),
+  });
   server.resolve(served);
   const close = async (): Promise<void> => {
     stopping.abort();

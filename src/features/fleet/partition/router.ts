@@ -119,20 +119,30 @@ export class FleetRouter {
   /** Queries an actor. The query goes to the home of the message in the question's `id`, or else to the first partition. */
   async ask(room: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
-    return this.#link.request(anId(id, 'id') === null ? await this.#homePartition(id as string) : 0, { op: 'ask', room, question });
+    return this.#link.request(anId(id, 'id') === null ? await this.#homePartition(id as string) : 0, {
+      op: 'ask',
+      room,
+      question,
+    });
   }
 
   /** The committed state of an agent for an ordering key, or null if it has none. */
   readState(agent: FlowAgent, key: string): Promise<Json> {
     const encodedKey = canonicalJson(key);
-    return this.#link.request(owningPartition(this.#layout, agent, encodedKey)!, { op: 'state', owner: stateOwner(agent.name, encodedKey).owner });
+    return this.#link.request(owningPartition(this.#layout, agent, encodedKey)!, {
+      op: 'state',
+      owner: stateOwner(agent.name, encodedKey).owner,
+    });
   }
 
   async #send(given: Contract, data: unknown, how: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
     const [, input] = acceptInput(this.#inputs, given, data, how, newId());
-    const receipt = await this.#sender.send(requireInputContract(this.#inputs, input.type), isCall ? { ...input, isCall } : input);
+    const receipt = await this.#sender.send(
+      requireInputContract(this.#inputs, input.type),
+      isCall ? { ...input, isCall } : input,
+    );
     if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
     return receipt;
   }
@@ -177,7 +187,9 @@ export class FleetRouter {
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
     const send = (): Promise<boolean> =>
-      this.#withResolvedId('signal', id, (own) => this.#sendWhereOpen(own, { op: 'signal', id: own, name, data: value, key, person }));
+      this.#withResolvedId('signal', id, (own) =>
+        this.#sendWhereOpen(own, { op: 'signal', id: own, name, data: value, key, person }),
+      );
     const sent = this.#signals.get(id)?.then(send, send) ?? send();
     this.#signals.set(id, sent);
     try {
@@ -215,7 +227,9 @@ export class FleetRouter {
    */
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
-      const received = (await Promise.all(this.#link.all.map((one) => this.#link.requestUntilAnswered<number>(one, { op: 'settled' })))).join();
+      const received = (
+        await Promise.all(this.#link.all.map((one) => this.#link.requestUntilAnswered<number>(one, { op: 'settled' })))
+      ).join();
       if (received === before) return;
       before = received;
     }

@@ -5,7 +5,15 @@
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type FlowAgent, type Layout, readOrderingKey, owningPartition, placementAgent, receivedTypes, hashToPartition } from '../../flow/core/index.ts';
+import {
+  type FlowAgent,
+  type Layout,
+  readOrderingKey,
+  owningPartition,
+  placementAgent,
+  receivedTypes,
+  hashToPartition,
+} from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { idempotencyKeyForName } from '../../flow/client.ts';
 import { decodeError } from '../client/wire.ts';

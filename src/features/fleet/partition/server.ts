@@ -160,7 +160,8 @@ export class PartitionServer {
     );
     // On a transient error the sender repeats the whole batch, and the inputs that were accepted are then deduplicated.
     for (const one of outcomes)
-      if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded')) throw decodeError(one.error);
+      if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded'))
+        throw decodeError(one.error);
     if (via.length > 0) await client.transferred(via);
     return outcomes;
   }

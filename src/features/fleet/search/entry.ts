@@ -59,7 +59,16 @@ export function hashTerm(secret: Secret, term: string): number {
   return (hash[1]! & 0xffff) * 2 ** 32 + (hash[0]! >>> 0);
 }
 
-export function searchableValues({ agent, type, correlation, name, key, idempotencyKey, user, attributes = {} }: Entry): string[] {
+export function searchableValues({
+  agent,
+  type,
+  correlation,
+  name,
+  key,
+  idempotencyKey,
+  user,
+  attributes = {},
+}: Entry): string[] {
   const values = [agent, ...typeNames(type), correlation, name, key, idempotencyKey, user, ...Object.values(attributes)];
   return values.filter((value) => value !== undefined).map(String);
 }
@@ -102,7 +111,10 @@ export function letterEntry(letter: DeadLetter): { readonly id: string; readonly
   const { correlation, session = '' } = letterEnvelope(letter);
   const { type, detail, error, resume } = letter;
   const id = resume?.message ?? letterMessageId(letter) ?? letter.key;
-  const about = { correlation: correlation === id ? undefined : correlation, ...(letter.kind === 'own' && userFromSession({ session })) };
+  const about = {
+    correlation: correlation === id ? undefined : correlation,
+    ...(letter.kind === 'own' && userFromSession({ session })),
+  };
   const failure = { error: detail, errorClass: error?.name, step: resume?.step };
   return { id, entry: { agent: letterAgent(letter) ?? letter.room, type, state: 'failed', ...about, ...failure } };
 }

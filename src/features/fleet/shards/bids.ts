@@ -57,7 +57,10 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
 }
 
 /** Returns a shard's bid in US dollars, or a string with the reason why it declines. */
-function evaluateBid({ plan, terms }: ShardAgent, { message: { type, data }, goals, isIncidentOpen }: BidRequest): number | string {
+function evaluateBid(
+  { plan, terms }: ShardAgent,
+  { message: { type, data }, goals, isIncidentOpen }: BidRequest,
+): number | string {
   const { name, maxCostUsd = Infinity } = plan;
   const outside = Object.entries(terms.scope).find(([label, value]) => (readLabel(data, label) ?? value) !== value);
   if (outside !== undefined) return `its scope is ${outside.join('=')}`;

@@ -87,7 +87,10 @@ async function holdRound(
     flags.length === 0 ? undefined : services.flags?.read(),
   ]);
   const goals = new Map(
-    flags.map((flag) => [flag.name, resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan))]),
+    flags.map((flag) => [
+      flag.name,
+      resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan)),
+    ]),
   );
   const round = collectBids(shards, { message, goals, isIncidentOpen }, withAwards(conditions, awards, now));
   if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });

@@ -77,7 +77,11 @@ export async function compareUnderFaults(
 }
 
 /** Sends one input at a time, so that a correct fleet ends in the same state under any timing. Every approval is granted. */
-async function runScenario(app: SimulatedFleet, inputs: readonly SimulatedInput[], offers: readonly Contract[]): Promise<RunSummary> {
+async function runScenario(
+  app: SimulatedFleet,
+  inputs: readonly SimulatedInput[],
+  offers: readonly Contract[],
+): Promise<RunSummary> {
   let approvals = 0;
   const results: string[] = [];
   const unanswered = new Map<string, string>();

@@ -13,6 +13,13 @@ export interface JobRequest {
   readonly from: number;
 }
 
+/** A request to erase or export a user, as a client sends it to the fleet. */
+export type UserRequest = JobRequest & {
+  readonly op: 'forget-user' | 'export-user';
+  readonly user: string;
+  readonly person?: string | undefined;
+};
+
 interface Slice {
   readonly text: string;
   readonly length: number;

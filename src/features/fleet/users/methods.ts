@@ -7,15 +7,9 @@ import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/p
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { FleetDefinition } from '../types.ts';
-import type { JobRequest } from './jobs.ts';
+import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
 import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
-
-export type UserRequest = JobRequest & {
-  readonly op: 'forget-user' | 'export-user';
-  readonly user: string;
-  readonly person?: string | undefined;
-};
 
 /** The methods as a server offers them. `by` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
@@ -57,7 +51,8 @@ export async function askOpenPartition(host: OpenHost, task: PartitionTask): Pro
       const { reason, code } = error as { readonly reason?: string; readonly code?: string };
       if ((reason ?? code) !== 'not-found') throw error;
     });
-  const apply = (request: object): Promise<unknown> => host.submit!(FLOW_ACTOR, [{ ...request, key: '', run: 0 } as LocalRequest]);
+  const apply = (request: object): Promise<unknown> =>
+    host.submit!(FLOW_ACTOR, [{ ...request, key: '', run: 0 } as LocalRequest]);
   return performTask(await host.erasable!(), { stops: ['item', 'retained', 'signal', 'breaker'], apply, dropLetter }, task);
 }
 

@@ -216,7 +216,8 @@ class PartitionEraser {
         if (content === null || this.#data.relationToUser(content) === null) continue;
         positions.add(position);
         this.#noteBlobs(text);
-        if ('write' in content) lastWrites.set(recordPath(content), { write: content.write, keep: () => positions.delete(position) });
+        if ('write' in content)
+          lastWrites.set(recordPath(content), { write: content.write, keep: () => positions.delete(position) });
       }
       rows.push({ place: [row.incarnation, row.sequence, row.class], positions });
     }

@@ -122,7 +122,12 @@ export class UserData {
 
   /** Whether a state was also written by messages of other users, or by messages without a user. */
   async isShared(ownerHash: string): Promise<boolean> {
-    const writers = await this.#store.records({ room: FLOW_ACTOR, table: USER_TABLE, prefix: writersPrefix(ownerHash), limit: 2 });
+    const writers = await this.#store.records({
+      room: FLOW_ACTOR,
+      table: USER_TABLE,
+      prefix: writersPrefix(ownerHash),
+      limit: 2,
+    });
     return writers.some(({ key }) => !key.endsWith(this.#subject.user));
   }
 

@@ -6,7 +6,7 @@
 import { HighChurnMap } from '../../../core/kernel/index.ts';
 import { AgentCircuit, NO_PERMIT } from './breaker.ts';
 import type { FlowAgent } from './plan.ts';
-import type { RateLimiter } from './rate.ts';
+import type { RateAllowance } from './rate.ts';
 
 // The pause before retrying during a halt: each try writes two ledger entries, and a halt may last for days.
 const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000];
@@ -32,7 +32,7 @@ export interface SharedLimits {
 export class AgentQueue {
   readonly agent: FlowAgent;
   readonly breaker: AgentCircuit;
-  rate: RateLimiter | null = null;
+  rate: RateAllowance | null = null;
   /** The keys of the items, by lane. Only the first of each lane may start. */
   readonly #lanes = new HighChurnMap<string, string[]>();
   /** The priority of each item whose priority is not 0. */

@@ -163,7 +163,10 @@ export class Budgets {
       this.#put(accountName, after, out);
       if (after.exhausted && !before.exhausted) {
         const { limit, used, resumesAt } = budgetStatus(after as unknown as Json);
-        out.audit({ kind: 'decision', body: { budget_exhausted: accountName, limit, used, resumes_at: resumesAt } as unknown as Json });
+        out.audit({
+          kind: 'decision',
+          body: { budget_exhausted: accountName, limit, used, resumes_at: resumesAt } as unknown as Json,
+        });
       }
     }
     this.#schedule(out);
@@ -178,12 +181,15 @@ export class Budgets {
   isPaused(agent: string, now: Millis, out: Effects): boolean {
     if (this.#accounts.size === 0) return false;
     if (now >= this.#windowEndsAt) {
-      for (const [accountName, account] of this.#accounts) if (windowEnd(account) <= now) this.#put(accountName, evaluate(account, now), out);
+      for (const [accountName, account] of this.#accounts)
+        if (windowEnd(account) <= now) this.#put(accountName, evaluate(account, now), out);
       this.#schedule(out);
       this.#mayHaveFreedBudget = true;
     }
     if (!this.#limits.has(agent) || this.#metered.has(agent)) return false;
-    return [agent, WHOLE].some((accountName) => this.#accounts.get(accountName)?.exhausted === true || this.#isSpentElsewhere(accountName, now, out));
+    return [agent, WHOLE].some(
+      (accountName) => this.#accounts.get(accountName)?.exhausted === true || this.#isSpentElsewhere(accountName, now, out),
+    );
   }
 
   /** Whether an operation of an item may start. If so, `reserve` is reserved until `release` is called. */
@@ -196,7 +202,9 @@ export class Budgets {
     const fits = (accountName: string): boolean => {
       const account = this.#accounts.get(accountName);
       if (account?.limit == null) return true;
-      return canAfford(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(accountName, now, out, wanted);
+      return (
+        canAfford(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(accountName, now, out, wanted)
+      );
     };
     if (!fits(agent) || !fits(WHOLE)) return false;
     if (reserve !== undefined) this.hold(agent, itemKey, at, wanted, out, shortage);
@@ -303,7 +311,8 @@ export class Budgets {
   #reserve(agent: string, amount: Amount, out: Effects): void {
     for (const accountName of [agent, WHOLE]) {
       const account = this.#accounts.get(accountName);
-      if (account?.limit != null) this.#put(accountName, { ...account, reserved: addAmounts(account.reserved ?? ZERO, amount) }, out);
+      if (account?.limit != null)
+        this.#put(accountName, { ...account, reserved: addAmounts(account.reserved ?? ZERO, amount) }, out);
     }
   }
 
@@ -351,7 +360,10 @@ export function coversReservations(status: BudgetStatus): boolean {
 }
 
 function remainingAmount({ limit, used, reserved }: BudgetStatus): Amount {
-  const [most, taken] = [toAmount({ tokens: Infinity, usd: Infinity, ...limit }), addAmounts(toAmount(used), toAmount(reserved ?? {}))];
+  const [most, taken] = [
+    toAmount({ tokens: Infinity, usd: Infinity, ...limit }),
+    addAmounts(toAmount(used), toAmount(reserved ?? {})),
+  ];
   return { tokens: most.tokens - taken.tokens, nanoUsd: most.nanoUsd - taken.nanoUsd };
 }
 

@@ -7,7 +7,13 @@
  * stores. In stored fields, `edition` is the canary's version id.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { type CanaryVerdict, type CanaryComparison, type FailureCount, judgeCanary, percentileBucket } from '../../../core/structures/canary.ts';
+import {
+  type CanaryVerdict,
+  type CanaryComparison,
+  type FailureCount,
+  judgeCanary,
+  percentileBucket,
+} from '../../../core/structures/canary.ts';
 import type { CanaryPlan } from './plan.ts';
 
 const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
@@ -185,10 +191,7 @@ export function fleetVerdict(
  * The share that all partitions should move to, if `fleetVerdict` returns null. Widening the share needs the counts of every
  * partition.
  */
-export function fleetStep(
-  { costMax }: CanaryPlan,
-  releases: readonly (Release | null)[],
-): { share: number; why: string } | null {
+export function fleetStep({ costMax }: CanaryPlan, releases: readonly (Release | null)[]): { share: number; why: string } | null {
   const known = releases.filter((one) => one !== null);
   const [ahead] = known.toSorted((a, b) => b.share - a.share);
   if (ahead?.state === 'promoted') return ahead;
@@ -212,7 +215,11 @@ export function sumTallies(tallies: readonly Tally[]): Tally {
 }
 
 function comparisons({ now, next }: Pick<Release, 'now' | 'next'>): readonly (readonly [string, CanaryComparison])[] {
-  const compared = (count: (one: Tally) => FailureCount, allowed = 0): CanaryComparison => ({ now: count(now), next: count(next), allowed });
+  const compared = (count: (one: Tally) => FailureCount, allowed = 0): CanaryComparison => ({
+    now: count(now),
+    next: count(next),
+    allowed,
+  });
   return [
     ['first attempts failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
     ['messages failed permanently', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],

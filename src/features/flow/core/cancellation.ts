@@ -73,7 +73,8 @@ export class Cancellation {
       }
       // Report the cancellation at once, unless compensations will run or another partition waits. Those get it when the item has
       // stopped.
-      if (!this.compensates(record.agent) && record.origin === undefined) work.reportEnding(item, cancelledEnding(item), context, out);
+      if (!this.compensates(record.agent) && record.origin === undefined)
+        work.reportEnding(item, cancelledEnding(item), context, out);
     }
     return count;
   }

@@ -35,7 +35,7 @@ import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './ite
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
-import { RateLimiter, RATE_TABLE } from './rate.ts';
+import { RateAllowance, RATE_TABLE } from './rate.ts';
 import { makeReceipt } from './receipt.ts';
 import { RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
@@ -165,7 +165,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines)
       if (queue.agent.rateLimit !== undefined && work.partition === undefined)
-        queue.rate = new RateLimiter(queue.agent.rateLimit, now, rates.get(name));
+        queue.rate = new RateAllowance(queue.agent.rateLimit, now, rates.get(name));
     runs.editions.load(releases, now, out);
     runs.budgets.loaded(now, out);
     runs.inherit(

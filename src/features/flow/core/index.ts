@@ -17,7 +17,7 @@ export {
   decisionEntry,
   findUndecidable,
 } from './approvals.ts';
-export { OUTPUT_TABLE, outputKey, type OutputRange, RESULT_TABLE, type ResultRecord, type NumberedOutput } from './archive.ts';
+export { OUTPUT_TABLE, outputKey, RESULT_TABLE, type ResultRecord, type NumberedOutput } from './archive.ts';
 export {
   type Charge,
   ChargeIntent,
@@ -39,7 +39,7 @@ export {
 export type { BreakerStatus } from './breaker.ts';
 export { itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
-export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies, type Tally } from './canary.ts';
+export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowActor } from './flow-actor.ts';
@@ -64,7 +64,15 @@ export {
   offerersByType,
   ADDRESSED_PREFIX,
 } from './plan.ts';
-export { destinationPartition, readLabel, type Layout, readOrderingKey, OUTPUT_PARTITION, owningPartition, placementAgent, hashToPartition } from './layout.ts';
+export {
+  readLabel,
+  type Layout,
+  readOrderingKey,
+  OUTPUT_PARTITION,
+  owningPartition,
+  placementAgent,
+  hashToPartition,
+} from './layout.ts';
 export type { SharedLimits } from './agent-queue.ts';
 export type { PartitionOptions } from './partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './rate.ts';
@@ -93,7 +101,7 @@ export {
 export { isKeyedByUser } from './erasure.ts';
 export type { ErasureRequest } from './erasure-request.ts';
 export { hashStateOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
-export { userFromSession, userSession, withUser } from './users.ts';
+export { userFromSession, withUser } from './users.ts';
 export { PARTS_MAX, STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';
 export {
@@ -119,7 +127,7 @@ export {
 } from './steps.ts';
 export type { FlowActorOptions } from './workload.ts';
 export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
-export { receiptAnswer, isReceiptForOther, makeReceipt } from './receipt.ts';
+export { receiptAnswer, isReceiptForOther } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { personSession } from './person.ts';
 export { type Attributes, type InputOptions, encodeInputOptions } from './input-options.ts';

@@ -6,7 +6,14 @@
  * stand-in is a local item that waits for the result of an item in another partition.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import { type Effects, NO_TRACE, type TraceContext, pickTraceContext, type FailedAttempt, unpackTrace } from '../../../core/ports/index.ts';
+import {
+  type Effects,
+  NO_TRACE,
+  type TraceContext,
+  pickTraceContext,
+  type FailedAttempt,
+  unpackTrace,
+} from '../../../core/ports/index.ts';
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';

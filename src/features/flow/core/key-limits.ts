@@ -176,7 +176,13 @@ export class KeyLimits {
       }
       if (budget !== undefined) {
         const held = [...group.granted].flatMap(({ allowance }) => allowance ?? []);
-        const allowance = computeAllowance(budget, group.account?.used ?? ZERO, held, concurrency - group.granted.size, permit.wanted);
+        const allowance = computeAllowance(
+          budget,
+          group.account?.used ?? ZERO,
+          held,
+          concurrency - group.granted.size,
+          permit.wanted,
+        );
         if (allowance === null) break;
         permit.allowance = allowance;
       }
@@ -204,7 +210,8 @@ export class KeyLimits {
     const { partition } = this.#work;
     const { agent, limitKey } = item.record;
     const transfer = { is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer;
-    const to = partition === undefined ? undefined : hashToPartition(partition.layout, this.#work.queueFor(item).agent, limitKey!);
+    const to =
+      partition === undefined ? undefined : hashToPartition(partition.layout, this.#work.queueFor(item).agent, limitKey!);
     if (to === partition?.number) this.receive(transfer, undefined, now, out);
     else partition!.streams.send(to!, transfer, out);
   }

@@ -59,7 +59,11 @@ export class Partition {
     // destination expands.
     const relative = source.startsWith(this.#address) ? `.${source.slice(this.#address.length)}` : source;
     const root = this.spans.sent(correlation, to);
-    this.streams.send(to, { is: 'message', type, message: encodeMessageRecord({ ...message, source: relative }), root, ...about }, out);
+    this.streams.send(
+      to,
+      { is: 'message', type, message: encodeMessageRecord({ ...message, source: relative }), root, ...about },
+      out,
+    );
   }
 
   /** Decodes the message of a `MessageTransfer`, and expands its source. */

@@ -191,7 +191,9 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
     const [producers, receivers] = [partiesWith('says', type), partiesWith('takes', type)];
     const isFlowInput = producers === 'the flow';
     if (receivers === '')
-      problems.push(`${type} ${isFlowInput ? 'is an input of the flow' : `is emitted by ${producers}`}, but no agent receives it`);
+      problems.push(
+        `${type} ${isFlowInput ? 'is an input of the flow' : `is emitted by ${producers}`}, but no agent receives it`,
+      );
     if (producers === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(receivers))
       problems.push(
         `${type} is ${receivers === 'the flow' ? 'an output of the flow' : `an input of ${receivers}`}, but no agent emits it`,
@@ -206,7 +208,9 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
  * For each agent, the agents that receive what it emits. The `cyclic` ones can send messages back to it, so backpressure from
  * them could deadlock, and their exchange could go on forever. The others are `downstream`.
  */
-export function consumersByAgent(agents: readonly FlowAgent[]): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
+export function consumersByAgent(
+  agents: readonly FlowAgent[],
+): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
   const direct = new Map(
     agents.map(({ name, says }) => {
       const types = new Set(says.map(({ type }) => type));

@@ -23,7 +23,7 @@ export function burstSize({ max, perMs, burst }: RateLimit): number {
   return burst ?? Math.max(1, Math.min(max, Math.floor((max * BURST_MS) / perMs)));
 }
 
-export class RateLimiter {
+export class RateAllowance {
   readonly #table: GcraTable;
   readonly #origin: Millis;
 

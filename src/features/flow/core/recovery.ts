@@ -82,12 +82,26 @@ export class Recovery {
    * Stores a dead letter and returns its id. It is addressed to this agent alone, because other agents may have finished the same
    * message long ago.
    */
-  storeDeadLetter(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): Id {
+  storeDeadLetter(
+    agent: string,
+    message: FlowMessage,
+    refusal: Refusal,
+    item: Item | null,
+    context: Context,
+    out: ColdEffects,
+  ): Id {
     const work = this.#work;
     const { type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
     if (message.user !== undefined) linkToUser(message.user, 'message', letter, out);
-    const addressing = { id: letter, source, time, subject: agent, audience: work.agentAddress(agent), session: userSession(message) };
+    const addressing = {
+      id: letter,
+      source,
+      time,
+      subject: agent,
+      audience: work.agentAddress(agent),
+      session: userSession(message),
+    };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...more });
@@ -149,7 +163,13 @@ export class Recovery {
     // Nothing was retained for this dead letter, so it starts as a new message.
     if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
     const { letter: _, progress, message: original, isMismatch, ...rest } = this.retained.get(key)!;
-    const item = work.enqueueNew(agent, { ...message, ...original, id: itemMessageId(key) }, context.now, out, progress?.priority);
+    const item = work.enqueueNew(
+      agent,
+      { ...message, ...original, id: itemMessageId(key) },
+      context.now,
+      out,
+      progress?.priority,
+    );
     item.record.resultId = resultId;
     this.#continue(item, from, message.id, out);
     if (isMismatch === true && from === undefined && item.record.compensating === undefined)

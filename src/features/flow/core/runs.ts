@@ -28,7 +28,14 @@ import { awaitsAllowance } from './key-limits.ts';
 import type { AgentQueue } from './agent-queue.ts';
 import { BROKER_AGENT, isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
-import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Completed, type Suspended } from './run-payload.ts';
+import {
+  type AgentPayload,
+  type Emitted,
+  findUndeclared,
+  type RunOutcome,
+  type Completed,
+  type Suspended,
+} from './run-payload.ts';
 import { type StateChange, stateOwner, States } from './state.ts';
 import { COMPENSATIONS, EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
@@ -355,11 +362,18 @@ export class Runs {
     if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
       if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
       queue.end(key, 'unclear', now);
-      return this.#handleFailure(item, { reason: 'unavailable', detail: 'the host reloaded while it was running' }, true, context, out);
+      return this.#handleFailure(
+        item,
+        { reason: 'unavailable', detail: 'the host reloaded while it was running' },
+        true,
+        context,
+        out,
+      );
     }
     if (value === null && wasInherited && !mayHaveRunOnce) return this.#handleInterruption(item, context, out);
     if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
-    const failed = (refusal: Refusal, isFinal = false): void => this.#handleFailure(item, refusal, isFinal || mayHaveRunOnce, context, out);
+    const failed = (refusal: Refusal, isFinal = false): void =>
+      this.#handleFailure(item, refusal, isFinal || mayHaveRunOnce, context, out);
     // A failing canary must not open the breaker for the stable version.
     const fault = this.editions.isTrial(item) ? 'unclear' : 'failed';
     switch (outcome.status) {
@@ -370,7 +384,9 @@ export class Runs {
         const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
         const problem = this.#findInvalid(item, emitted, done);
         queue.end(key, problem === null ? 'worked' : fault, now);
-        return problem === null ? this.#complete(item, emitted, done, context, out) : failed({ reason: 'invalid', detail: problem });
+        return problem === null
+          ? this.#complete(item, emitted, done, context, out)
+          : failed({ reason: 'invalid', detail: problem });
       }
       case 'failed':
         queue.end(key, outcome.retryable ? fault : 'unclear', now);
@@ -587,7 +603,14 @@ export class Runs {
     const emittedTypes = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
     const { trace } = item;
     const ids = sampledIds(trace);
-    const body: Record<string, Json> = { agent, took: inputType, message: item.id, said: emittedTypes, tries: item.failures + 1, ...ids };
+    const body: Record<string, Json> = {
+      agent,
+      took: inputType,
+      message: item.id,
+      said: emittedTypes,
+      tries: item.failures + 1,
+      ...ids,
+    };
     if (emitted.length > emittedTypes.length) body['said_count'] = emitted.length;
     if (edition !== undefined) body['edition'] = edition;
     if (item.record.usage !== undefined) body['usage'] = item.record.usage;

@@ -209,7 +209,10 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
     else if (table === 'item' && (value as unknown as ItemRecord).remote === undefined) add(value as unknown as ItemRecord);
   if (outline === null) return null;
   const approvals = countWaiting(requests);
-  return { name: outline.name, status: buildFlowStatus(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }) };
+  return {
+    name: outline.name,
+    status: buildFlowStatus(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }),
+  };
 }
 
 /** Drops the record's message id, which is stored only so that an erasure can find it. */

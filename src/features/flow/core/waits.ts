@@ -9,7 +9,14 @@ import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/ker
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
-import { type Operation, operationIdentity, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';
+import {
+  type Operation,
+  operationIdentity,
+  type SignalState,
+  type StepEntry,
+  type StepRequest,
+  type StoredError,
+} from './steps.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
@@ -140,7 +147,11 @@ export class Waits {
 
   /** Pauses an operation, which starts again at `until`. */
   pause(item: Item, operation: Operation, until: Millis, error: StoredError | undefined, out: Effects): void {
-    this.#items.append(item, { is: 'paused', ...operationIdentity(operation), until, ...(error === undefined ? {} : { error }) }, out);
+    this.#items.append(
+      item,
+      { is: 'paused', ...operationIdentity(operation), until, ...(error === undefined ? {} : { error }) },
+      out,
+    );
     this.#store(item, { ...operationIdentity(operation), until, isPause: true }, out);
   }
 

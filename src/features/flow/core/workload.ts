@@ -269,7 +269,12 @@ export class Workload implements Lifecycle {
     this.trackInput(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
-    this.route({ id, type, data, ...about, ...parent.trace, ...pickUser(parent.record) }, { resultId: id, options }, context, out);
+    this.route(
+      { id, type, data, ...about, ...parent.trace, ...pickUser(parent.record) },
+      { resultId: id, options },
+      context,
+      out,
+    );
   }
 
   publish(message: FlowMessage, out: ColdEffects): void {

@@ -73,7 +73,9 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
       }
-      return await calls.tool(call, how.abortSignal, (abortSignal) => finalOutput(execute.call(tool, input, { ...how, abortSignal })));
+      return await calls.tool(call, how.abortSignal, (abortSignal) =>
+        finalOutput(execute.call(tool, input, { ...how, abortSignal })),
+      );
     };
     return { ...tool, execute: run } as ToolSet[string];
   };

@@ -63,7 +63,11 @@ export async function learnFacts(
   const { output } = await sdk().generateText({
     ...durable(ctx, { model }, { ...how, stream: false }),
     instructions,
-    prompt: JSON.stringify({ today: new Date(time).toISOString().slice(0, 10), known: [...known.values()], conversation: transcript }),
+    prompt: JSON.stringify({
+      today: new Date(time).toISOString().slice(0, 10),
+      known: [...known.values()],
+      conversation: transcript,
+    }),
     output: sdk().Output.object({ schema: sdk().jsonSchema<{ readonly facts?: readonly Extracted[] }>(SCHEMA) }),
   });
   const facts = Array.isArray(output?.facts) ? output.facts.map((one: Extracted) => toLearnRequest(one, time)) : null;

@@ -127,7 +127,11 @@ export async function durableRun<A extends AnyAgent>(
 const INVALID = Symbol('invalid');
 const INVALID_ARGUMENTS = { allowed: false, reason: 'The arguments are not valid JSON. Call the tool again.' } as const;
 
-function parseToolCall({ rawItem, name = '', arguments: text }: RunToolApprovalItem): { id: string; name: string; input: unknown } {
+function parseToolCall({ rawItem, name = '', arguments: text }: RunToolApprovalItem): {
+  id: string;
+  name: string;
+  input: unknown;
+} {
   const id = 'callId' in rawItem ? rawItem.callId : (rawItem.id ?? '');
   try {
     return { id, name, input: JSON.parse(text ?? '{}') };

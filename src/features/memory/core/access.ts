@@ -181,7 +181,9 @@ export function mayHold(host: string, scope: string, { replicas, region, members
 export function eligibleHosts(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
   const regionByHost = new Map<string, string | null>();
   for (const { host, region: at } of [...replicas, ...(members ?? [])]) if (!regionByHost.has(host)) regionByHost.set(host, at);
-  return isInstanceScope(scope) ? [] : [...regionByHost].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
+  return isInstanceScope(scope)
+    ? []
+    : [...regionByHost].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
 }
 
 /** Whether operations signed by another host's key are accepted in the scope. */
@@ -203,7 +205,8 @@ function isKnownWriter(key: string, { replicas, authors = [], isRelayed = false 
 /** Returns how many operations of a log are valid: all of them, unless the key belongs only to former members. */
 export function validOperationCount(key: string, epoch: number, { members, former }: ScopeSettings): number {
   const departures = former.filter((each) => each.key === key);
-  if (departures.length === 0 || members?.some((each) => each.key === key && WRITER_ROLES.has(each.role)) === true) return Infinity;
+  if (departures.length === 0 || members?.some((each) => each.key === key && WRITER_ROLES.has(each.role)) === true)
+    return Infinity;
   return Math.max(...departures.map(({ cuts }) => cuts[epoch] ?? 0));
 }
 

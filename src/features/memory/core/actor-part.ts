@@ -30,7 +30,10 @@ export interface MessageHandler {
   readonly handle: (data: never, incoming: MessageTurn) => memory.MemoryAnswer | null;
 }
 
-export function on<T>(contract: Contract<T>, handle: (data: T, incoming: MessageTurn) => memory.MemoryAnswer | null): MessageHandler {
+export function on<T>(
+  contract: Contract<T>,
+  handle: (data: T, incoming: MessageTurn) => memory.MemoryAnswer | null,
+): MessageHandler {
   return { contract, handle };
 }
 
@@ -72,5 +75,12 @@ export interface CoordinationRequest {
  * crash.
  */
 export function coordinationActivity(payload: CoordinationRequest, now: Millis): Activity {
-  return { name: COORDINATION_ACTIVITY, kind: 'idempotent', payload, fence: now, attempt: 1, deadline: now + COORDINATION_TIMEOUT_MS };
+  return {
+    name: COORDINATION_ACTIVITY,
+    kind: 'idempotent',
+    payload,
+    fence: now,
+    attempt: 1,
+    deadline: now + COORDINATION_TIMEOUT_MS,
+  };
 }

@@ -12,7 +12,7 @@ import type { Log } from './log.ts';
 
 /** The part of a scope that a backlog is restored from. */
 interface FoldedScope {
-  readonly fold: { records(): Iterable<LocalDot>; recordOf(dot: LocalDot): LocalDot };
+  readonly fold: { records(): Iterable<LocalDot>; targetRecord(dot: LocalDot): LocalDot };
   logByTag(tag: string): Log | null;
 }
 
@@ -80,7 +80,9 @@ export class Backlog {
     if (!this.#isMarkStale) return undefined;
     this.#isMarkStale = false;
     if (this.#isAllStale || this.#firstPending.size > LOGS_MAX) return 'all';
-    return this.#firstPending.size === 0 ? null : Object.fromEntries([...this.#firstPending].map(([{ tag }, from]) => [tag, from]));
+    return this.#firstPending.size === 0
+      ? null
+      : Object.fromEntries([...this.#firstPending].map(([{ tag }, from]) => [tag, from]));
   }
 
   /** Refills the queue from a stored mark after a crash. */
@@ -89,7 +91,7 @@ export class Backlog {
     for (const [tag, from] of Object.entries(mark as Readonly<Record<string, number>>)) {
       const log = scope.logByTag(tag);
       for (let at = Math.max(from, log?.base ?? 0); at < (log?.folded ?? 0); at++) {
-        this.enqueue(log!, at, scope.fold.recordOf(log!.index * DOTS_PER_LOG + at));
+        this.enqueue(log!, at, scope.fold.targetRecord(log!.index * DOTS_PER_LOG + at));
       }
     }
     this.#isMarkStale = true;

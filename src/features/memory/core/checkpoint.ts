@@ -123,7 +123,10 @@ function isSigned(scopeHash: Uint8Array, checkpoint: Checkpoint, primitives: Cry
   return primitives.verify(checkpoint.author, signedBytes(scopeHash, checkpoint), checkpoint.signature);
 }
 
-function signedBytes(scopeHash: Uint8Array, { frontier: at, root, records }: Omit<Checkpoint, 'signature' | 'author'>): Uint8Array {
+function signedBytes(
+  scopeHash: Uint8Array,
+  { frontier: at, root, records }: Omit<Checkpoint, 'signature' | 'author'>,
+): Uint8Array {
   const count = new ByteWriter();
   count.varint(records);
   return concat(DOMAIN, scopeHash, at, root, count.toBytes());

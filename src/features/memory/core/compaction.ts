@@ -298,7 +298,13 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
     const delta = input.varint();
     sequence += delta;
     if ((rows.length > 0 && delta === 0) || sequence >= base) return null;
-    const [mask, ms, count, low, high] = [input.varint() >>> 0, input.varint(), input.varint(), input.varint() | 0, input.varint() | 0];
+    const [mask, ms, count, low, high] = [
+      input.varint() >>> 0,
+      input.varint(),
+      input.varint(),
+      input.varint() | 0,
+      input.varint() | 0,
+    ];
     const stripped = input.byte() === 1;
     const bytes = input.raw(input.varint());
     const reader = new ByteReader(bytes);

@@ -15,7 +15,15 @@ import { type ConflictRule, type FoundConflict, selectedSide } from './conflicts
 import { customText, formatAnswer } from './entry-derivation.ts';
 import type { EntryScope } from './entry-scope.ts';
 import { MERGED_FROM } from './copy-index.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, coordinationActivity, type Turn } from './actor-part.ts';
+import {
+  type MessageHandler,
+  type MessageTurn,
+  errorAnswer,
+  on,
+  type MemoryPart,
+  coordinationActivity,
+  type Turn,
+} from './actor-part.ts';
 import type { PolicyCheck } from './policy-check.ts';
 import type { ScopeRegistry } from './scope-registry.ts';
 
@@ -191,7 +199,10 @@ export class ConflictResolver implements MemoryPart {
     out.timer(`${this.name}/${conflict.id}`, until);
   }
 
-  #onResolveRequest({ conflict: id, verdict }: { conflict: string; verdict: memory.Verdict }, incoming: MessageTurn): memory.MemoryAnswer {
+  #onResolveRequest(
+    { conflict: id, verdict }: { conflict: string; verdict: memory.Verdict },
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester } = incoming;
     const conflict = this.#open.get(id);
     const settings = conflict === undefined ? null : this.#scopes.settings(conflict.scope);

@@ -45,7 +45,8 @@ export class Consolidation implements MemoryPart {
   #begin({ scope: named = 'agent' }: Data<typeof memory.ConsolidateIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker, envelope, now, out } = incoming;
     const name = resolveScopeName(named, speaker);
-    if (!mayWrite(speaker, name, this.#scopes.settings(name))) return errorAnswer('denied', `${speaker.name} may not write to ${name}`);
+    if (!mayWrite(speaker, name, this.#scopes.settings(name)))
+      return errorAnswer('denied', `${speaker.name} may not write to ${name}`);
     const denied = this.#entries.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     if (this.#scopes.get(name) === null) return errorAnswer('not-found', `scope ${name} is empty`);

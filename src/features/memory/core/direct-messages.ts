@@ -71,7 +71,13 @@ export class DirectMessages implements MemoryPart {
     out.send({ contract: memory.HeardEvent, data, audience: agent, subject: data.question ?? data.from });
   }
 
-  #tell(to: string, text: string, question: string | null, until: Millis | null, { speaker: requester, out }: MessageTurn): memory.MemoryAnswer {
+  #tell(
+    to: string,
+    text: string,
+    question: string | null,
+    until: Millis | null,
+    { speaker: requester, out }: MessageTurn,
+  ): memory.MemoryAnswer {
     const audience = this.#federations.locateAgent(to);
     if (audience === null) return errorAnswer('not-found', unknownHostMessage(to));
     const data = { from: requester.name, to, text, question, until };

@@ -225,7 +225,8 @@ function selectAnswer(scope: Scope, view: RecordView | null, choice: Choices, ru
 
 /** The mask of the fields needed to determine a memory's author, authority and sources. */
 const PROVENANCE_FIELDS =
-  fieldMask('type', 'author', 'text', 'subject', 'relation', 'object', 'confidence', 'authority', 'sources') | (1 << FIELD_DELETED);
+  fieldMask('type', 'author', 'text', 'subject', 'relation', 'object', 'confidence', 'authority', 'sources') |
+  (1 << FIELD_DELETED);
 
 /** Returns a memory's author, own authority and sources, or null if it is unreadable. Much cheaper than `deriveEntry`. */
 export function readProvenance(
@@ -321,7 +322,9 @@ export function customText({ custom }: Extract<ConflictChoice, object>, answers:
   }
 }
 
-function readImportInfo(view: RecordView): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
+function readImportInfo(
+  view: RecordView,
+): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
   const [key, at = null, author = null] = fieldElements(view, 'imported');
   return typeof key === 'string' ? { key, at: timeOrNull(at), author: stringOrNull(author) } : null;
 }

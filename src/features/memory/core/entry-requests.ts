@@ -10,7 +10,16 @@ import { memory } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { cappedAuthority } from '../trust/index.ts';
-import { isInstanceScope, isUserScope, mayRead, mayWrite, mayDelete, type Requester, resolveScopeName, baseScopeName } from './access.ts';
+import {
+  isInstanceScope,
+  isUserScope,
+  mayRead,
+  mayWrite,
+  mayDelete,
+  type Requester,
+  resolveScopeName,
+  baseScopeName,
+} from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';
 import { type EntryDraft, contentHash, YJS } from './entry-derivation.ts';
@@ -73,11 +82,15 @@ export class EntryRequests implements MemoryPart {
         this.learn(incoming, scope ?? this.#config.defaultScopes[type], { ...input, type }),
       ),
       on(memory.ExperienceIntent, (data, incoming) => this.#experience(data, incoming)),
-      on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) => this.attend(incoming, text, incoming.now + keep, links)),
+      on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) =>
+        this.attend(incoming, text, incoming.now + keep, links),
+      ),
       on(memory.ReviseIntent, ({ id, ...input }, incoming) =>
         this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input),
       ),
-      on(memory.RetractIntent, ({ id }, incoming) => this.#changeAsOwner(id, incoming, (scope) => scope.retract(id, incoming.now))),
+      on(memory.RetractIntent, ({ id }, incoming) =>
+        this.#changeAsOwner(id, incoming, (scope) => scope.retract(id, incoming.now)),
+      ),
       on(memory.EraseIntent, (data, incoming) => this.#erase(data, incoming)),
       on(memory.ArchiveIntent, ({ id, archived = true }, incoming) =>
         !archived && this.isReadable(id, incoming.speaker) && this.isReplaced(id)
@@ -179,7 +192,8 @@ export class EntryRequests implements MemoryPart {
     const authorities: number[] = [];
     for (const id of input.sources ?? []) {
       const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;
-      if (authority === null) return errorAnswer('not-found', `source ${id} does not exist, or ${requester.name} may not read it`);
+      if (authority === null)
+        return errorAnswer('not-found', `source ${id} does not exist, or ${requester.name} may not read it`);
       authorities.push(authority);
     }
     const { document: text, ...plain } = input;
@@ -211,11 +225,17 @@ export class EntryRequests implements MemoryPart {
     return scope !== null && mayRead(requester, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
   }
 
-  #change(id: string, incoming: MessageTurn, write: (scope: EntryScope, draft: EntryDraft) => WriteResult, input: EntryInput): memory.MemoryAnswer {
+  #change(
+    id: string,
+    incoming: MessageTurn,
+    write: (scope: EntryScope, draft: EntryDraft) => WriteResult,
+    input: EntryInput,
+  ): memory.MemoryAnswer {
     const { speaker: requester, out } = incoming;
     const known = this.readIfAllowed(id, requester);
     if (known === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
-    if (isVerdict(input.relation) || (isVerdict(known.relation) && Object.keys(input).length > 0)) return errorAnswer('invalid', DIRECT_VERDICT_MESSAGE);
+    if (isVerdict(input.relation) || (isVerdict(known.relation) && Object.keys(input).length > 0))
+      return errorAnswer('invalid', DIRECT_VERDICT_MESSAGE);
     const { name } = this.#scopes.findByEntryId(id)!;
     const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
@@ -309,10 +329,14 @@ export class EntryRequests implements MemoryPart {
     const denied = this.rights.refusal(incoming, from.scope);
     if (denied !== null) return denied;
     const to = resolveScopeName(scope, incoming.speaker);
-    if (isInstanceScope(to)) return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
+    if (isInstanceScope(to))
+      return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
     const region = this.#scopes.settings(from.scope).region;
     if (region !== null && this.#scopes.settings(to).region !== region) {
-      incoming.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: incoming.speaker.name } });
+      incoming.out.audit({
+        kind: 'decision',
+        body: { memory: 'region-refused', id, scope: to, region, by: incoming.speaker.name },
+      });
       return errorAnswer('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
     }
     return this.learn(incoming, to, toCopyInput(transform === undefined ? from : redacted(from, transform)));
@@ -320,7 +344,8 @@ export class EntryRequests implements MemoryPart {
 
   #refine({ skill, ...input }: Data<typeof memory.RefineIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const before = this.readIfAllowed(skill, incoming.speaker);
-    if (before?.type !== 'procedural') return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
+    if (before?.type !== 'procedural')
+      return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
     const first = this.#scopes.findByEntryId(skill)!.firstVersionId(skill);
     const { subject, relation, object, tags } = before;
     const content = { subject, relation, object, tags, ...input, type: 'procedural', refines: [skill, first] } as const;

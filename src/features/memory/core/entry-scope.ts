@@ -491,10 +491,13 @@ export class EntryScope {
    */
   #authority(record: LocalDot, cachedOnly = false): number | null {
     const provenance = readProvenance(this.scope, record, this.#choiceForType, this.#rules);
-    return provenance === null ? null : Math.min(provenance.authority, this.#minSourceAuthority(record, provenance.sources, cachedOnly));
+    return provenance === null
+      ? null
+      : Math.min(provenance.authority, this.#minSourceAuthority(record, provenance.sources, cachedOnly));
   }
 
-  readonly #choiceForType = (type: memory.MemoryType, fact: boolean): ConflictChoice => this.#choice(revisionConflictKind(type, fact));
+  readonly #choiceForType = (type: memory.MemoryType, fact: boolean): ConflictChoice =>
+    this.#choice(revisionConflictKind(type, fact));
 
   /** Applies the result of the group's evaluation to an entry: its end of validity, and whether it is contested or archived. */
   #withGroupState(record: LocalDot, own: memory.EngramRecord): memory.EngramRecord {
@@ -569,8 +572,8 @@ export class EntryScope {
     if (known !== undefined) known.starts = starts;
     const periods = new Map(members.map((each) => [each, withDerivedEnd(starts, each.engram)]));
     const conflicting = skill
-      // Versions that have not been refined.
-      ? members.filter(({ engram: entry }) => !members.some(({ improves }) => improves === entry.id))
+      ? // Versions that have not been refined.
+        members.filter(({ engram: entry }) => !members.some(({ improves }) => improves === entry.id))
       : members.filter((a) =>
           members.some((b) => a !== b && a.answer.object !== b.answer.object && periodsOverlap(periods.get(a)!, periods.get(b)!)),
         );
@@ -631,7 +634,11 @@ export class EntryScope {
 
   /** Selects the members of a group to compare, newest first. */
   #selectNewest(records: readonly LocalDot[], { all }: Group): readonly LocalDot[] {
-    const dated = records.map((record) => ({ record, at: createdAt(this.scope, record) ?? 0, id: formatEntryId(this.scope, record) }));
+    const dated = records.map((record) => ({
+      record,
+      at: createdAt(this.scope, record) ?? 0,
+      id: formatEntryId(this.scope, record),
+    }));
     const sorted = dated.toSorted((a, b) => b.at - a.at || (a.id < b.id ? -1 : 1));
     return representatives(sorted, ({ record }) => all.get(record)!, GROUP_MAX).map(({ record }) => record);
   }

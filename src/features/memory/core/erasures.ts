@@ -142,7 +142,13 @@ export class Erasures {
    * Erases a memory. The caller must have checked permission. `kept` lists the memories found so far that cannot be erased, and
    * the report has the final list.
    */
-  begin(name: string, id: string, withCopies: boolean, requester: Requester, turn: Turn): { written: WriteResult; kept: string[] } {
+  begin(
+    name: string,
+    id: string,
+    withCopies: boolean,
+    requester: Requester,
+    turn: Turn,
+  ): { written: WriteResult; kept: string[] } {
     const scope = this.#scopes.getForWrite(name, turn.out);
     const entry = scope.read(id);
     const job = newJob(requester, entry === null ? null : contentKey(entry));

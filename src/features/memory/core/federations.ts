@@ -61,7 +61,10 @@ interface Rules {
 }
 
 /** An agent's membership status, stored as one entry of the control scope. */
-type MembershipStatus = { readonly invited: Invited } | { readonly member: memory.FederationMember } | { readonly former: FormerMember };
+type MembershipStatus =
+  | { readonly invited: Invited }
+  | { readonly member: memory.FederationMember }
+  | { readonly former: FormerMember };
 
 /**
  * A queued control entry: an invitation, or group key `number` for the host with the public keys `key` and `box`. There can be
@@ -138,8 +141,12 @@ export class Federations implements MemoryPart {
     );
   }
 
-  #recordLocation({ agent, host }: Data<typeof memory.MeetIntent>, { speaker: requester, now, out }: MessageTurn): memory.MemoryAnswer {
-    if (!requester.operator) return errorAnswer('denied', `${requester.name} may not set the host of ${agent}: only an operator may`);
+  #recordLocation(
+    { agent, host }: Data<typeof memory.MeetIntent>,
+    { speaker: requester, now, out }: MessageTurn,
+  ): memory.MemoryAnswer {
+    if (!requester.operator)
+      return errorAnswer('denied', `${requester.name} may not set the host of ${agent}: only an operator may`);
     const location = { host, at: now };
     this.#locations.set(agent, location);
     out.put(AGENT_HOST_TABLE, agent, location);
@@ -158,7 +165,10 @@ export class Federations implements MemoryPart {
     const { path } = parseRequester(agent, undefined, new Set());
     const name = `agent/${path}`;
     const logs = this.#scopes.get(name)?.scope.logs ?? [];
-    const last = logs.reduce<Log | null>((a, b) => (b.length > 0 && (a === null || lastWriteTime(b) > lastWriteTime(a)) ? b : a), null);
+    const last = logs.reduce<Log | null>(
+      (a, b) => (b.length > 0 && (a === null || lastWriteTime(b) > lastWriteTime(a)) ? b : a),
+      null,
+    );
     const location = this.#locations.get(agent);
     if (location !== undefined && (last === null || lastWriteTime(last) < location.at)) return location.host;
     if (last !== null) {
@@ -185,7 +195,9 @@ export class Federations implements MemoryPart {
   }
 
   /** Returns the federations that an agent belongs to, with their trust rules. */
-  federationsFor(agent: string): readonly { readonly trust: memory.TrustRules; readonly members: readonly memory.FederationMember[] }[] {
+  federationsFor(
+    agent: string,
+  ): readonly { readonly trust: memory.TrustRules; readonly members: readonly memory.FederationMember[] }[] {
     return [...this.#federations].flatMap(([id, { rules }]) => {
       const members = this.members(id);
       return members.some((each) => each.agent === agent) ? [{ trust: rules.trust, members }] : [];
@@ -232,7 +244,12 @@ export class Federations implements MemoryPart {
     const federation = this.#federations.get(id);
     if (federation === undefined) return;
     const former = [...federation.standings.values()].flatMap(({ standing }) => ('former' in standing ? [standing.former] : []));
-    const shared: ScopeSettings = { ...DEFAULT_SCOPE_SETTINGS, region: federation.rules.region, members: this.members(id), former };
+    const shared: ScopeSettings = {
+      ...DEFAULT_SCOPE_SETTINGS,
+      region: federation.rules.region,
+      members: this.members(id),
+      former,
+    };
     const { sealed, placing: { strategy, ...placing } = {} } = federation.rules;
     const collective = { ...shared, ...placing, primary: strategy === 'primary', sealed: sealed !== undefined };
     for (const [name, settings] of [
@@ -367,7 +384,11 @@ export class Federations implements MemoryPart {
   #distributeKey(id: string, number: number, members: readonly memory.FederationMember[], turn: Turn): void {
     const hosts = new Map(members.filter(({ role }) => role !== 'relay').map(({ key, box = '' }) => [key, box]));
     const writes = [...hosts].map(([key, box]) => ({ number, key, box }));
-    this.#queueWrites(id, [...writes.filter(({ key }) => key === this.#key), ...writes.filter(({ key }) => key !== this.#key)], turn);
+    this.#queueWrites(
+      id,
+      [...writes.filter(({ key }) => key === this.#key), ...writes.filter(({ key }) => key !== this.#key)],
+      turn,
+    );
   }
 
   /** Adds control entries to the durable queue and writes the first few. A timer writes the rest. */
@@ -451,7 +472,8 @@ export class Federations implements MemoryPart {
       this.#write(id, `${member.agent} ${member.host}`, MEMBER, { member }, now, out);
       this.#grantKeys(id, member, incoming);
     } else if ('rekey' in change) {
-      if (this.#federations.get(id)!.rules.sealed === undefined) return errorAnswer('invalid', `${id} is not encrypted, so it has no key`);
+      if (this.#federations.get(id)!.rules.sealed === undefined)
+        return errorAnswer('invalid', `${id} is not encrypted, so it has no key`);
       this.#rekey(id, this.members(id), incoming);
     } else return this.#revoke(id, change.revoke, incoming);
     return { ok: true, scope: `collective/${id}` };
@@ -462,7 +484,8 @@ export class Federations implements MemoryPart {
     const target = agent ?? requester.name;
     const member = this.members(id).find((each) => each.agent === target);
     if (member === undefined) return errorAnswer('not-found', `${target} is not a member of ${id}`);
-    if (target !== requester.name && member.host !== envelope.source) return errorAnswer('denied', `${requester.name} may not act for ${target}`);
+    if (target !== requester.name && member.host !== envelope.source)
+      return errorAnswer('denied', `${requester.name} may not act for ${target}`);
     if (this.#leads(id)) return this.#revoke(id, target, incoming);
     const leader = this.members(id).find(({ key }) => id.endsWith(`~${key.slice(0, 16)}`));
     if (leader === undefined) return errorAnswer('unavailable', `${id} has no leader`);

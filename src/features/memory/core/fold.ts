@@ -289,7 +289,9 @@ export class Fold {
       if (sequence >= this.#stateFor(target.index).folded || target.row(sequence) === -1) return;
       // Strip only operations of the same record. Otherwise the result would depend on the order of arrival.
       target.read(sequence, eraseTarget);
-      const targetRecordDot = eraseTarget.creates ? makeDot(target.index, sequence) : makeDot(target.logs[eraseTarget.recordLog]!, eraseTarget.recordSeq);
+      const targetRecordDot = eraseTarget.creates
+        ? makeDot(target.index, sequence)
+        : makeDot(target.logs[eraseTarget.recordLog]!, eraseTarget.recordSeq);
       if (targetRecordDot !== recordDot) return;
       const sequences = toStrip.get(target);
       if (sequences === undefined) toStrip.set(target, [sequence]);

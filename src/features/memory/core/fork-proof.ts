@@ -66,7 +66,9 @@ export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Cryp
   if (equalBytes(a.headers[0]!, b.headers[0]!) && equalBytes(a.hashes[0]!, b.hashes[0]!)) return null;
   const name = { author, epoch };
   const first = initialChain(name, scope, primitives);
-  return isBranchSigned(first, name, before, at, a, primitives) && isBranchSigned(first, name, before, at, b, primitives) ? { name, at } : null;
+  return isBranchSigned(first, name, before, at, a, primitives) && isBranchSigned(first, name, before, at, b, primitives)
+    ? { name, at }
+    : null;
 }
 
 /**
@@ -84,7 +86,14 @@ export function branchIds(proof: Uint8Array, primitives: Crypto): readonly numbe
 }
 
 /** Whether the author signed the end of this branch. */
-function isBranchSigned(first: Uint8Array, name: LogName, before: Uint8Array, at: number, branch: Branch, primitives: Crypto): boolean {
+function isBranchSigned(
+  first: Uint8Array,
+  name: LogName,
+  before: Uint8Array,
+  at: number,
+  branch: Branch,
+  primitives: Crypto,
+): boolean {
   let chain = before;
   for (const [i, header] of branch.headers.entries()) {
     chain = extendChain(chain, header, 0, header.length, branch.hashes[i]!, primitives);

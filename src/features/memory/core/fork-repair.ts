@@ -102,7 +102,9 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
     const parts = {
       kind: KINDS[operation.kind]!,
       record: record === null ? null : { log: record[0], seq: record[1], mask },
-      supersedes: supersedes.flatMap((each, i) => (i % 3 === 0 ? [...remapReference(each, supersedes[i + 1]!), supersedes[i + 2]!] : [])),
+      supersedes: supersedes.flatMap((each, i) =>
+        i % 3 === 0 ? [...remapReference(each, supersedes[i + 1]!), supersedes[i + 2]!] : [],
+      ),
       sources: sources.flatMap((each, i) => (i % 2 === 0 ? remapReference(each, sources[i + 1]!) : [])),
       fields: [...operation.fields.subarray(0, changes)],
       actions: [...operation.actions.subarray(0, changes)],

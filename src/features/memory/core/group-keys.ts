@@ -67,7 +67,9 @@ export class GroupKeys {
     const from = new ByteReader(payload);
     const key = this.#keys.get(from.varint());
     const box = from.rest();
-    return key === undefined ? null : this.#crypto.unseal(key, operationNonce(position), box, allocatePlaintext(box.length - TAG_BYTES));
+    return key === undefined
+      ? null
+      : this.#crypto.unseal(key, operationNonce(position), box, allocatePlaintext(box.length - TAG_BYTES));
   }
 }
 

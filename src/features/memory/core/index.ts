@@ -2,7 +2,7 @@
  * The entry point of the memory feature's deterministic core: the `memory` actor, which keeps agents' memories in signed logs
  * that converge on every replica.
  */
-export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryActor } from './memory-actor.ts';
+export { type MemoryOptions, type MemoryQuestion, MemoryActor } from './memory-actor.ts';
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
@@ -18,36 +18,17 @@ export {
   baseScopeName,
 } from './access.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
-export { type Dot, type HeldOperations, type OpenedScope, openScope, Scope, type ScopeOptions, type TakeResult } from './scope.ts';
-export { type Change, type OpenedWriter, openWriter, ScopeWriter, type WriteResult } from './writer.ts';
-export { type FieldKind, type FieldTerms, type ScopeTerms } from './scope-terms.ts';
-export { type CustomFold, type FieldView, type LiveItem, type RecordView, SIBLINGS_MAX } from './record-view.ts';
+export { openScope, Scope, type ScopeOptions } from './scope.ts';
+export { type Change, openWriter, ScopeWriter } from './writer.ts';
+export type { ScopeTerms } from './scope-terms.ts';
+export { type CustomFold, type RecordView, SIBLINGS_MAX } from './record-view.ts';
 export type { LocalDot } from './live-record.ts';
 export type { LogName } from './operation.ts';
 export type { Value } from './value-codec.ts';
-export { type SessionOutput, type SyncResult, SyncSession } from './sync-session.ts';
-export { type LoadedLogs, type PutLog, ScopeLogs } from './log-storage.ts';
-export {
-  type SyncReply,
-  answerRequest,
-  requestWholeLogs,
-  type HeadComparison,
-  compareHeads,
-  DELTA_BYTES_MAX,
-  type DeltaResult,
-  frontier,
-  headCells,
-  applyDelta,
-  wholeDelta,
-} from './reconcile.ts';
-export {
-  type Checkpoint,
-  compareCheckpoint,
-  decodeCheckpoint,
-  encodeCheckpoint,
-  makeCheckpoint,
-  stateBytes,
-} from './checkpoint.ts';
+export { type SyncResult, SyncSession } from './sync-session.ts';
+export { ScopeLogs } from './log-storage.ts';
+export { answerRequest, requestWholeLogs, compareHeads, frontier, headCells, applyDelta, wholeDelta } from './reconcile.ts';
+export { stateBytes } from './checkpoint.ts';
 export { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './erasures.ts';
 export { YJS } from './entry-derivation.ts';
 export { CONFLICT_ACTIVITY, isMergedFact } from './conflict-resolution.ts';
@@ -60,7 +41,6 @@ export { byzantineQuorum } from './consensus/pbft.ts';
 export { type Offer, offerKey } from './shares.ts';
 export type { FederationView } from './federations.ts';
 export { GroupKeys, KeyBoxes } from './group-keys.ts';
-export type { Transfer } from './snapshot-transfers.ts';
 export type { ReplicaProblem } from './replicas.ts';
 export { scopeRecordFilter } from './scope-registry.ts';
 export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './sync-health.ts';

@@ -445,7 +445,10 @@ export class Log implements FoldedLog {
     for (const [i, row] of rows.entries()) {
       const hash = hashes.get(kept[i]!);
       if (hash !== undefined) this.read(kept[i]!, this.#operation);
-      const keptBytes = this.bytes.subarray(this.starts[row], hash === undefined ? this.starts[row + 1] : this.#operation.payload);
+      const keptBytes = this.bytes.subarray(
+        this.starts[row],
+        hash === undefined ? this.starts[row + 1] : this.#operation.payload,
+      );
       bytes.set(keptBytes, end);
       end += keptBytes.length;
       if (hash !== undefined) {

@@ -331,7 +331,8 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   #onScopeLoaded(scope: string, wasDormant: boolean): void {
     const records = this.#deferredRecords.get(scope) ?? [];
     this.#deferredRecords.delete(scope);
-    if (wasDormant) records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
+    if (wasDormant)
+      records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
     for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
   }
 

@@ -112,7 +112,8 @@ export class OperationReader {
     if ((flags & SOURCES) !== 0) {
       const sources = reader.varint();
       if (sources === 0 || sources > SOURCES_MAX) return this.#fail(reader);
-      for (let i = 0; i < sources && !reader.failed; i++) this.sources.push(this.#readLogReference(reader), this.#readSequence(reader));
+      for (let i = 0; i < sources && !reader.failed; i++)
+        this.sources.push(this.#readLogReference(reader), this.#readSequence(reader));
     }
     const changes = reader.varint();
     if (changes > CHANGES_MAX || (this.creates && changes === 0)) return this.#fail(reader);
@@ -124,7 +125,8 @@ export class OperationReader {
     }
     this.changes = changes;
     this.payloadLength = reader.varint();
-    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN)) return this.#fail(reader);
+    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN))
+      return this.#fail(reader);
     this.payload = reader.at;
     return !reader.failed;
   }

@@ -28,7 +28,7 @@ const MESSAGE_BYTES_MAX = 196_608; // in base64, this is the longest string that
 const HEALTH = 'sync/health';
 const HEALTH_LEVELS = { healthy: 0, degraded: 1, unhealthy: 2 } as const;
 
-export { type PeerState, type SyncHealth, syncHealth } from './sync-health.ts';
+export { type PeerState, syncHealth } from './sync-health.ts';
 
 export class PeerSync implements MemoryPart {
   readonly name = 'sync';
@@ -196,7 +196,8 @@ export class PeerSync implements MemoryPart {
     if (!requester.operator) {
       return errorAnswer('denied', `${requester.name} may not set the replicas of ${name}: only an operator may`);
     }
-    if (isInstanceScope(name)) return errorAnswer('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
+    if (isInstanceScope(name))
+      return errorAnswer('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
     const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     const settings = this.#scopes.settings(name);
@@ -223,7 +224,10 @@ export class PeerSync implements MemoryPart {
     if (this.#scopes.settings(name).primary) this.#primaries?.watch(name, now, out);
   }
 
-  #onSyncRequest({ scope, peer }: { readonly scope?: string; readonly peer?: string }, incoming: MessageTurn): memory.MemoryAnswer {
+  #onSyncRequest(
+    { scope, peer }: { readonly scope?: string; readonly peer?: string },
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     let begun = 0;
     for (const name of scope === undefined ? this.#scopes.names() : [scope]) {
       for (const each of this.peersFor(name)) {

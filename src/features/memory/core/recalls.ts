@@ -69,7 +69,8 @@ export class Recalls implements MemoryPart {
       const { after: _, ...request } = pending.request;
       // The awaited memory can be in a federation that this host did not know when the request arrived.
       const { speaker: requester } = pending.heard;
-      const joined = request.scopes === undefined ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each)) : [];
+      const joined =
+        request.scopes === undefined ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each)) : [];
       const allowed = joined.filter((each) => this.#entries.rights.refusal({ ...pending.heard, ...turn }, each) === null);
       const next = { ...pending, request, scopes: [...pending.scopes, ...allowed] };
       this.#pending.set(key, next);
@@ -103,12 +104,14 @@ export class Recalls implements MemoryPart {
 
   #begin(request: memory.RecallRequest, tokens: number | null, incoming: MessageTurn): memory.MemoryAnswer {
     const { ctx, out, now, speaker: requester } = incoming;
-    if (this.#pending.size >= PENDING_MAX) return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
+    if (this.#pending.size >= PENDING_MAX)
+      return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
     const scopes: string[] = [];
     const gaps: string[] = [];
     const known = request.scopes?.map((each) => resolveScopeName(each, requester)) ?? this.#defaultScopes(requester);
     for (const scope of known) {
-      if (!mayRead(requester, scope, this.#scopes.settings(scope))) return errorAnswer('denied', `${requester.name} may not read ${scope}`);
+      if (!mayRead(requester, scope, this.#scopes.settings(scope)))
+        return errorAnswer('denied', `${requester.name} may not read ${scope}`);
       const denied = this.#entries.rights.refusal(incoming, scope);
       if (denied === null) scopes.push(scope);
       else if (request.scopes !== undefined) return denied;
@@ -130,7 +133,8 @@ export class Recalls implements MemoryPart {
   /** Starts the search. If the request has a consistency level, first syncs with enough replicas of each scope. */
   #syncThenSearch(key: string, pending: PendingRecall, turn: Turn): void {
     const { request, heard: incoming } = pending;
-    const shared = request.level === undefined ? [] : this.#scopesWithPartitions(pending).filter((each) => this.#replicas.hasPeers(each));
+    const shared =
+      request.level === undefined ? [] : this.#scopesWithPartitions(pending).filter((each) => this.#replicas.hasPeers(each));
     if (shared.length === 0) return this.#search(key, pending, turn);
     let left = shared.length;
     const gaps: string[] = [];

@@ -93,7 +93,11 @@ function writesWantedField({ changes, fields }: OperationReader, mask: number, w
 }
 
 /** Builds a record's view from its live items. Returns null if the record is deleted or has no live field. */
-export function buildRecordView(items: readonly LiveItem[], terms: ScopeTerms, folds: ReadonlyMap<string, CustomFold>): RecordView | null {
+export function buildRecordView(
+  items: readonly LiveItem[],
+  terms: ScopeTerms,
+  folds: ReadonlyMap<string, CustomFold>,
+): RecordView | null {
   const byField = new Map<number, LiveItem[]>();
   let [written, deleted, archived] = [false, false, false];
   for (const each of items) {

@@ -119,7 +119,8 @@ export class RelayIndex {
         }
       }
     }
-    for (const { name, scope } of held) for (const log of scope.logs) for (const row of this.#rewrittenRows(name, log)) rows.push(row);
+    for (const { name, scope } of held)
+      for (const log of scope.logs) for (const row of this.#rewrittenRows(name, log)) rows.push(row);
     return { rows, isExclusive: false, hasMore: false };
   }
 
@@ -178,7 +179,9 @@ export class RelayIndex {
     const storedLength = (log: Log): number => this.#storedLog(name, log.name).length;
     if (scope.logs.some((log) => log.base > storedLength(log))) return true;
     const isCompacted = this.#storedScope(name).isCompacted || scope.logs.some(({ base }) => base > 0);
-    return isCompacted && scope.logs.some((log) => hasEraseOperation(log, storedLength(log)) || this.#staleRows(name, log).length > 0);
+    return (
+      isCompacted && scope.logs.some((log) => hasEraseOperation(log, storedLength(log)) || this.#staleRows(name, log).length > 0)
+    );
   }
 
   #snapshotRows({ name, scope }: EntryScope): RowWrite[] {

@@ -377,7 +377,10 @@ export class Replicas implements MemoryPart {
     const scope = this.#scopes.get(name)?.scope;
     let compaction = this.#compactions.get(name) ?? null;
     if (compaction === null && scope !== undefined) {
-      compaction = new Compaction(scope, this.#compactableLength(name, turn), { portion: this.#batchSizes.get(name) ?? COMPACTION_BATCH, alone: isInstanceScope(name) });
+      compaction = new Compaction(scope, this.#compactableLength(name, turn), {
+        portion: this.#batchSizes.get(name) ?? COMPACTION_BATCH,
+        alone: isInstanceScope(name),
+      });
       this.#compactions.set(name, compaction);
     }
     if (compaction === null || compaction.eligible < (this.#continuing.has(name) ? 1 : COMPACTION_MIN)) {
@@ -422,7 +425,10 @@ export class Replicas implements MemoryPart {
     }
   }
 
-  #compareHeads({ scope: name, heads }: { readonly scope: string; readonly heads: string }, { envelope, now }: MessageTurn): null {
+  #compareHeads(
+    { scope: name, heads }: { readonly scope: string; readonly heads: string },
+    { envelope, now }: MessageTurn,
+  ): null {
     const scope = this.#scopes.get(name)?.scope;
     const bytes = fromBase64(heads);
     if (scope === undefined || bytes === null || mayHold(envelope.source, name, this.#scopes.settings(name)) !== 'yes')
@@ -436,7 +442,14 @@ export class Replicas implements MemoryPart {
       if (from.failed || length <= this.#localLength(name, log) || scope.declined.has(log)) continue;
       const known = this.#announcedByPeers.get(key);
       if (known !== undefined || this.#announcedByPeers.size < HEADS_MAX) {
-        this.#announcedByPeers.set(key, { peer, scope: name, log, length, since: known?.since ?? now, barren: known?.barren ?? 0 });
+        this.#announcedByPeers.set(key, {
+          peer,
+          scope: name,
+          log,
+          length,
+          since: known?.since ?? now,
+          barren: known?.barren ?? 0,
+        });
       }
     }
     return null;
@@ -466,7 +479,11 @@ export class Replicas implements MemoryPart {
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#announcedByPeers.values()) {
       // Ignore a revoked peer: it has later operations of its own that no replica accepts.
-      if (barren < EMPTY_SYNCS_MAX || this.#transfers.isDownloading(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes')
+      if (
+        barren < EMPTY_SYNCS_MAX ||
+        this.#transfers.isDownloading(scope) ||
+        mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes'
+      )
         continue;
       const key = `${peer} ${scope}`;
       withheld.set(key, (withheld.get(key) ?? 0) + length - this.#localLength(scope, log));

@@ -14,7 +14,15 @@ import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '..
 import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { HybridClock } from '../../../core/structures/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, validOperationCount, isInstanceScope, mayAuthor, mayWriteAs, type ScopeSettings, baseScopeName } from './access.ts';
+import {
+  DEFAULT_SCOPE_SETTINGS,
+  validOperationCount,
+  isInstanceScope,
+  mayAuthor,
+  mayWriteAs,
+  type ScopeSettings,
+  baseScopeName,
+} from './access.ts';
 import { emptySummary, type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './scope-summary.ts';
 import { WatchedEntries, WATCHED_TABLE } from './watched-entries.ts';
 import type { StoredScopes } from './dormant-scopes.ts';
@@ -279,7 +287,8 @@ export class ScopeRegistry {
     }
     const lazy = this.#lazyScope(name);
     const { operations, bytes } = this.#options.quota;
-    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes) return this.getForWrite(name, out);
+    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes)
+      return this.getForWrite(name, out);
     this.#appended.add(lazy);
     return lazy.tail((logs) => this.#make(name, null, logs));
   }
@@ -367,7 +376,8 @@ export class ScopeRegistry {
       const refreshed = scope.refresh(work);
       // Request a scrub of the store's files now, and again once the last entry with the erased text is gone.
       if (erased) this.#erased.add(scope);
-      if (erased || (this.#erased.has(scope) && !scope.hasStaleEntries)) out.put(contract.ERASED_TABLE, scopeStorageKey(scope), scope.name);
+      if (erased || (this.#erased.has(scope) && !scope.hasStaleEntries))
+        out.put(contract.ERASED_TABLE, scopeStorageKey(scope), scope.name);
       if (!scope.hasStaleEntries) this.#erased.delete(scope);
       this.#store(refreshed, out);
       if (moved) this.#summarize(scope, scope.scope.changed, out);
@@ -515,7 +525,8 @@ export class ScopeRegistry {
       return this.#stored.scan('log', { prefix, limit: 1 }).length > 0;
     };
     const name =
-      (first?.value as unknown as memory.EngramRecord | undefined)?.scope ?? [...this.#lazy.keys(), ...this.#dormant].find(hasLog);
+      (first?.value as unknown as memory.EngramRecord | undefined)?.scope ??
+      [...this.#lazy.keys(), ...this.#dormant].find(hasLog);
     if (name === undefined || this.isLoaded(name)) return null;
     this.#scopeByTag.set(tag, name);
     return name;
@@ -599,7 +610,11 @@ export class ScopeRegistry {
 }
 
 /** Returns a predicate that selects the stored records of a scope and its partitions. `names` lists the host's scopes. */
-export function scopeRecordFilter(scope: string, names: readonly string[], primitives: Crypto): (record: StoredRecord) => boolean {
+export function scopeRecordFilter(
+  scope: string,
+  names: readonly string[],
+  primitives: Crypto,
+): (record: StoredRecord) => boolean {
   const parts = new Set(names.filter((each) => baseScopeName(each) === scope));
   const keys = new Set([...parts].map((name) => hex(scopeHash(memoryScopeTerms(name), primitives).subarray(0, 8))));
   return ({ table, key, value }) => {

@@ -131,7 +131,9 @@ export class Scope {
   /** Reads a record. Returns null if it is deleted or has no live items. `wanted` is a bit mask of the fields to read. */
   read(record: LocalDot, wanted: number = EVERY_FIELD): RecordView | null {
     const live = this.fold.record(record);
-    return live === null ? null : buildRecordView(liveItems(live, this.logs, wanted), this.terms, this.options.folds ?? new Map());
+    return live === null
+      ? null
+      : buildRecordView(liveItems(live, this.logs, wanted), this.terms, this.options.folds ?? new Map());
   }
 
   mayErase(author: Uint8Array, target: Uint8Array): boolean {
@@ -245,7 +247,11 @@ export class Scope {
     const offsets = segmentOffsets(segment, { ms: 0, count: -1 }, compactedCount);
     if (offsets === null) return null;
     const { count, bytes } = segment;
-    return this.take({ ...segment, from: log.base, count: count - compactedCount, bytes: bytes.subarray(offsets.at(-1)) }, now, stored);
+    return this.take(
+      { ...segment, from: log.base, count: count - compactedCount, bytes: bytes.subarray(offsets.at(-1)) },
+      now,
+      stored,
+    );
   }
 
   /** Applies new results of `options.limit`. Takes O(logs) time, and starts a refold if an applied operation became invalid. */
@@ -268,7 +274,8 @@ export class Scope {
   /** Continues a refold for this many operations or records. Returns false if none was in progress. */
   refold(steps: number): boolean {
     if (this.#refoldSteps === null) return false;
-    for (let left = steps; left > 0 && this.#refoldSteps !== null; left--) if (this.#refoldSteps.next().done === true) this.#refoldSteps = null;
+    for (let left = steps; left > 0 && this.#refoldSteps !== null; left--)
+      if (this.#refoldSteps.next().done === true) this.#refoldSteps = null;
     return true;
   }
 

@@ -89,7 +89,8 @@ export class Shares implements MemoryPart {
 
   changed({ gone }: { readonly gone: readonly string[] }, turn: Turn | null): void {
     if (turn === null) return;
-    for (const sent of gone.flatMap((id) => this.#sentCopies.get(id) ?? [])) if (sent.isFinal !== true) this.#withdraw(sent, turn);
+    for (const sent of gone.flatMap((id) => this.#sentCopies.get(id) ?? []))
+      if (sent.isFinal !== true) this.#withdraw(sent, turn);
   }
 
   #onErased(id: string, turn: Turn): readonly string[] {
@@ -139,7 +140,10 @@ export class Shares implements MemoryPart {
     out.timer(`${this.name}/${NOTICE_TIMER}${id} ${share}`, null);
   }
 
-  #share({ ids, with: to, permission, transform = {} }: Data<typeof memory.ShareIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #share(
+    { ids, with: to, permission, transform = {} }: Data<typeof memory.ShareIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester, ctx, out } = incoming;
     const entries: memory.SharedEngram[] = [];
     for (const each of ids) {
@@ -230,7 +234,10 @@ export class Shares implements MemoryPart {
     out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers'); // request a scrub of the store's files
   }
 
-  #accept({ share, from, trust, scope = 'agent' }: Data<typeof memory.AcceptShareIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #accept(
+    { share, from, trust, scope = 'agent' }: Data<typeof memory.AcceptShareIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const key = offerKey({ from, share });
     const offer = this.#offers.get(key);
     if (offer?.with !== incoming.speaker.name)

@@ -315,7 +315,9 @@ export class SnapshotTransfers {
     }
     const next = this.#scopes.createNextGeneration(name);
     const put = (key: string, value: string | null): void => turn.at.out.put('log', key, value);
-    const { outcome, forked, erased } = yield* mergeSnapshot(compactedLogs, older, next.scope, turn.at.now, () => next.logs.save(put, 1));
+    const { outcome, forked, erased } = yield* mergeSnapshot(compactedLogs, older, next.scope, turn.at.now, () =>
+      next.logs.save(put, 1),
+    );
     if (outcome === 'forged') {
       this.#refuse(peer, name, turn.at.now, {
         kind: 'withheld',

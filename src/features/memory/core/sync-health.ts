@@ -74,7 +74,8 @@ export function syncHealth(peers: readonly PeerState[], now: Millis, interval: M
 }
 
 export function syncMetrics(peers: readonly PeerState[], now: Millis): SyncMetrics {
-  const sum = (select: (state: PeerState) => number | undefined): number => peers.reduce((all, state) => all + (select(state) ?? 0), 0);
+  const sum = (select: (state: PeerState) => number | undefined): number =>
+    peers.reduce((all, state) => all + (select(state) ?? 0), 0);
   return {
     syncs: sum(({ syncs }) => syncs),
     failures: sum(({ failures }) => failures),

@@ -191,7 +191,8 @@ export class SyncSession {
   /** Continues the state comparisons that exceeded the budget of one call. */
   search(now: Millis): SessionOutput {
     this.#now = now;
-    for (const [name, exchange] of this.#exchanges) if (exchange.search !== null) this.#continueSearch(name, exchange, exchange.search);
+    for (const [name, exchange] of this.#exchanges)
+      if (exchange.search !== null) this.#continueSearch(name, exchange, exchange.search);
     return this.#drainOutput(null, null);
   }
 
@@ -309,7 +310,8 @@ export class SyncSession {
           exchange.still = exchange.theirs !== null && equalBytes(cell, exchange.theirs);
           exchange.theirs = cell;
         }
-        if (exchange.cells.length > scope.heads.cells * RIBLT_CELL_BYTES) return 'the peer sent more log heads than a sketch can hold';
+        if (exchange.cells.length > scope.heads.cells * RIBLT_CELL_BYTES)
+          return 'the peer sent more log heads than a sketch can hold';
         this.#compare(name, scope, exchange);
         return null;
       }
@@ -383,7 +385,8 @@ export class SyncSession {
 
   #request(name: string, exchange: Exchange, wants: Uint8Array): void {
     exchange.requests += 1;
-    if (exchange.requests > REQUESTS_MAX) return this.#end(name, exchange, 'unequal', 'both replicas requested operations that neither has');
+    if (exchange.requests > REQUESTS_MAX)
+      return this.#end(name, exchange, 'unequal', 'both replicas requested operations that neither has');
     exchange.before = exchange.received;
     exchange.unanswered += 1;
     if (wants.length > FRAGMENT_BYTES) {
@@ -494,7 +497,12 @@ export class SyncSession {
 
   #conclude(name: string, exchange: Exchange, equal: boolean): void {
     if (!equal)
-      this.#end(name, exchange, 'unequal', 'the replicas still differ: one changed during the sync, or rejects data from the other');
+      this.#end(
+        name,
+        exchange,
+        'unequal',
+        'the replicas still differ: one changed during the sync, or rejects data from the other',
+      );
     else this.#end(name, exchange, exchange.received > 0 && exchange.sent > 0 ? 'merged' : 'clean', '');
   }
 

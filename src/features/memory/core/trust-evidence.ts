@@ -23,7 +23,7 @@ const VOUCHES_MAX = 10_000; // this many can be traversed in about a millisecond
 
 /** Finds the scope that contains a memory, by the memory's id. */
 interface ScopeLookup {
-  of(id: string): Pick<EntryScope, 'name' | 'readAuthor' | 'wasCreatedBy'> | null;
+  findByEntryId(id: string): Pick<EntryScope, 'name' | 'readAuthor' | 'wasCreatedBy'> | null;
 }
 
 /** A memory that has at least one verdict, with its verdicts by their ids. */
@@ -52,7 +52,11 @@ export class TrustEvidence implements MemoryPart {
   /** Cached trust tables by reader. Each is valid until the evidence changes or the current time bucket ends. */
   readonly #tables: Map<string, { readonly until: Millis; readonly table: Readonly<Record<string, number>> }> = new Map();
 
-  constructor(config: Pick<MemoryConfig, 'trust'>, federations: Pick<Federations, 'federationsFor' | 'members'>, scopes: ScopeLookup) {
+  constructor(
+    config: Pick<MemoryConfig, 'trust'>,
+    federations: Pick<Federations, 'federationsFor' | 'members'>,
+    scopes: ScopeLookup,
+  ) {
     this.#config = config;
     this.#federations = federations;
     this.#scopes = scopes;
@@ -91,7 +95,7 @@ export class TrustEvidence implements MemoryPart {
     // Look up the claims that have their first verdict and were not in this batch.
     for (const id of unresolvedClaims) {
       if (this.#claims.get(id)?.said !== undefined) continue;
-      const scope = this.#scopes.of(id);
+      const scope = this.#scopes.findByEntryId(id);
       const author = scope?.readAuthor(id) ?? null;
       this.#updateClaim(id, author === null ? null : { author, scope: scope!.name });
     }
@@ -113,8 +117,9 @@ export class TrustEvidence implements MemoryPart {
     const matchesNow = current?.author === author && current.scope === scope;
     // If the claim was deleted or has a new author, check who created it. An author must not escape a verdict by withdrawing or
     // rewriting the claim.
-    const claimScope = matchesNow ? null : this.#scopes.of(claim);
-    const matchedOriginally = claimScope !== null && baseScopeName(claimScope.name) === scope && claimScope.wasCreatedBy(claim, author);
+    const claimScope = matchesNow ? null : this.#scopes.findByEntryId(claim);
+    const matchedOriginally =
+      claimScope !== null && baseScopeName(claimScope.name) === scope && claimScope.wasCreatedBy(claim, author);
     if (matchesNow || matchedOriginally) this.#evidence.set(id, verdict);
     else this.#evidence.delete(id);
     this.#tables.clear();

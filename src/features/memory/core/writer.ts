@@ -155,7 +155,13 @@ export class ScopeWriter {
     this.#scope.updateHead(this.#log);
   }
 
-  #write(kind: Kind, record: LocalDot | null, changes: readonly Change[], now: number, sources: readonly LocalDot[]): WriteResult {
+  #write(
+    kind: Kind,
+    record: LocalDot | null,
+    changes: readonly Change[],
+    now: number,
+    sources: readonly LocalDot[],
+  ): WriteResult {
     if (changes.length === 0 || changes.length > CHANGES_MAX) {
       return writeError('bounds', `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`);
     }
@@ -207,7 +213,10 @@ export class ScopeWriter {
     }
     if (record === null && fields.length === 0) return writeError('bounds', 'a new record must set at least one field');
     if (this.#scope.isOverQuota(this.#log)) {
-      return writeError('quota', `this host has reached its quota for ${this.#scope.terms.name}: erase memories, or raise config.quota`);
+      return writeError(
+        'quota',
+        `this host has reached its quota for ${this.#scope.terms.name}: erase memories, or raise config.quota`,
+      );
     }
     const maxBytes = PAYLOAD_BYTES_MAX - ENCRYPTION_OVERHEAD_BYTES;
     if (payload.at > maxBytes) return writeError('bounds', `an operation holds at most ${maxBytes} bytes`);
@@ -225,7 +234,8 @@ export class ScopeWriter {
   ): WriteResult {
     const log = this.#log;
     if (masks.size > SUPERSEDES_MAX) return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
-    if (log.frozenAt !== null) return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
+    if (log.frozenAt !== null)
+      return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
     if (Math.min(log.folded, log.foldable) < log.length)
       return writeError('frozen', 'this author was revoked and can no longer write to the scope');
     if (log.keys?.mayWrite === false)
@@ -236,7 +246,8 @@ export class ScopeWriter {
     let named = log.logs.length;
     const target = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
-    for (const [other, mask] of masks) if (other !== record) supersedes.push(this.#referenceNumber(other), other % DOTS_PER_LOG, mask);
+    for (const [other, mask] of masks)
+      if (other !== record) supersedes.push(this.#referenceNumber(other), other % DOTS_PER_LOG, mask);
     const sourceReferences: number[] = [];
     for (const source of sources) sourceReferences.push(this.#referenceNumber(source), source % DOTS_PER_LOG);
     const stamp = this.#scope.options.clock.stamp(now);

@@ -2,7 +2,7 @@
 export { MemoryIndex } from './recall/memory-index.ts';
 export type { Rerank } from './recall/rerank.ts';
 export { recall } from './recall/search.ts';
-export type { Similar, SimilarResult } from './recall/similar.ts';
+export type { Similar } from './recall/similar.ts';
 export { Embedder, type EmbedderOptions, type EmbeddingAccount } from './vectors/embedder.ts';
 export { type EmbeddingModel, endpointProvider, sdkProvider, type Provider } from './vectors/providers.ts';
 export { type EmbeddingStatus, SemanticIndex } from './vectors/semantic-index.ts';

@@ -8,7 +8,11 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import type { StoredWrite, Telemetry } from '../../../core/ports/index.ts';
 import { LoadIntent } from '../core/load-requests.ts';
 
-export function createDamageHandler(home: string, opened: Promise<OpenHost>, telemetry: Telemetry): (record: StoredWrite) => void {
+export function createDamageHandler(
+  home: string,
+  opened: Promise<OpenHost>,
+  telemetry: Telemetry,
+): (record: StoredWrite) => void {
   const reported = new Set<string>();
   return ({ table, key }) => {
     const name = `${table}/${key}`;

@@ -83,7 +83,10 @@ const text =
     return value.isWellFormed() ? null : `"${name}" contains half of a surrogate pair`;
   };
 const anId = is.matching(MEMORY_ID, 'a memory id');
-const aTime = is.rule('a time since 1970, such as "2026-03-01" or "2026-03-01T12:00:00Z"', (value) => parseEntryTime(value) !== null);
+const aTime = is.rule(
+  'a time since 1970, such as "2026-03-01" or "2026-03-01T12:00:00Z"',
+  (value) => parseEntryTime(value) !== null,
+);
 export const aTag: OptionRule = text(128);
 export const aScope: OptionRule = is.rule('agent, instance, universal or the full name of a scope', (scope) =>
   memory.LearnIntent.check({ text: 'x', scope }),
@@ -173,7 +176,15 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
 type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo'>>;
 
 /** Returns a hash that is equal for memories with the same content. */
-export function contentKey({ type = 'semantic', text: entryText, subject, relation, object, validFrom, validTo }: Content): string {
+export function contentKey({
+  type = 'semantic',
+  text: entryText,
+  subject,
+  relation,
+  object,
+  validFrom,
+  validTo,
+}: Content): string {
   return sha256Hex(JSON.stringify([type, entryText, subject, relation, object, validFrom, validTo])).slice(0, 32);
 }
 

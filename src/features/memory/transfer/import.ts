@@ -174,7 +174,9 @@ class Import {
       const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
       const isParagraph =
         each.isNote === true && id === null && request.scope === undefined && sourcesIn(request.key).length === 0;
-      const key = isParagraph ? noteKey(request.key, this.#cachedSourceHash(each.root!), this.#cachedSourceHash(each.file!)) : request.key;
+      const key = isParagraph
+        ? noteKey(request.key, this.#cachedSourceHash(each.root!), this.#cachedSourceHash(each.file!))
+        : request.key;
       this.#batch.push({ id, where, request: { ...request, ...placed, key } });
       this.#chars += request.text.length + (request.document?.length ?? 0);
     }

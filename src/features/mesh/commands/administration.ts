@@ -36,7 +36,10 @@ export class AdminCommands {
       return {
         ok: true,
         says: [
-          { text: `nothing to heal in ${describeTarget(target)}: no agent is offline and no circuit breaker is open`, tone: 'strong' },
+          {
+            text: `nothing to heal in ${describeTarget(target)}: no agent is offline and no circuit breaker is open`,
+            tone: 'strong',
+          },
         ],
         data: { restarted: 0, left: 0 },
       };
@@ -156,7 +159,9 @@ export class AdminCommands {
     if (plan)
       return {
         ok: true,
-        says: [{ text: `would kill ${pluralize(agents.length, 'agent')} of ${describeTarget(target)}; they would lose their state` }],
+        says: [
+          { text: `would kill ${pluralize(agents.length, 'agent')} of ${describeTarget(target)}; they would lose their state` },
+        ],
         data: { agents: agents.length },
       };
     const began = performance.now();

@@ -15,7 +15,9 @@ export async function recentActivity(mesh: LiveMesh, minutes: number): Promise<M
   const since = Date.now() - minutes * 60_000;
   const operations = mesh
     .ledger()
-    .entries.filter(({ at, operation }) => at >= since && !operation.startsWith(MEASURE) && operationKind(operation) !== undefined);
+    .entries.filter(
+      ({ at, operation }) => at >= since && !operation.startsWith(MEASURE) && operationKind(operation) !== undefined,
+    );
   const incidents = (await mesh.incidents(INCIDENTS_MAX)).filter(({ at }) => at >= since);
   const { conflicts, next } = await mesh.conflicts({ since, limit: CONFLICTS_MAX });
   const totals = [

@@ -54,7 +54,11 @@ export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): P
   };
 }
 
-async function diagnoseWait(mesh: LiveMesh, { agent, waitingOn }: WorkInProgress, all: readonly WorkInProgress[]): Promise<string> {
+async function diagnoseWait(
+  mesh: LiveMesh,
+  { agent, waitingOn }: WorkInProgress,
+  all: readonly WorkInProgress[],
+): Promise<string> {
   const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
   // The default descriptions start with "its". Any other comes from a module that called `waitingOn` to name the cause.
   if (!waitingOn.startsWith('its '))

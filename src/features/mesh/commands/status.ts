@@ -117,12 +117,17 @@ export class StatusCommands {
   async cluster(target: string): Promise<MeshCommandReply> {
     const [first] = this.#mesh.agentsOf(target);
     const firstAgent = first === undefined ? null : await this.#mesh.agent(first);
-    const found = (await this.#mesh.sector(firstAgent?.sector ?? -1))?.clusters.find(({ cluster }) => cluster === firstAgent?.cluster);
+    const found = (await this.#mesh.sector(firstAgent?.sector ?? -1))?.clusters.find(
+      ({ cluster }) => cluster === firstAgent?.cluster,
+    );
     if (firstAgent === null || found === undefined) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
     this.#sentences.about([target]);
     const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
     const says: Line[] = [
-      { text: `cluster ${cluster} of sector ${firstAgent.sector}: ${active} of ${pluralize(members, 'agent')} active`, tone: 'strong' },
+      {
+        text: `cluster ${cluster} of sector ${firstAgent.sector}: ${active} of ${pluralize(members, 'agent')} active`,
+        tone: 'strong',
+      },
       { text: `lead: agent ${lead}; p95 time to be ready: ${formatDuration(p95Ms)}`, tone: 'dim' },
       { text: `circuit breaker: ${breaker}`, tone: breaker === 'closed' ? 'dim' : 'alarm' },
       ...(isFrozen
@@ -215,7 +220,14 @@ export class StatusCommands {
     return { ok: true, says: kpiLines(kpis), data: kpis };
   }
 
-  async conflicts({ target = 'mesh', type, hours, open, before, count: limit = 50 }: MeshCommandRequest): Promise<MeshCommandReply> {
+  async conflicts({
+    target = 'mesh',
+    type,
+    hours,
+    open,
+    before,
+    count: limit = 50,
+  }: MeshCommandRequest): Promise<MeshCommandReply> {
     const agent = /^agent\/(\d+)$/.exec(target)?.[1];
     if (agent === undefined && target !== 'mesh')
       return refused(

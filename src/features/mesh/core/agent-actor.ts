@@ -269,7 +269,13 @@ export class AgentActor implements Actor {
     const [asked, idle, asker] = [new Set(owners), new Set(owners), hostPart(source)];
     for (const participant of running === undefined ? [] : [...running.seats.values(), ...running.echoes.values()]) {
       if (!participant.isDown) idle.delete(participant.owner);
-      if (!asked.has(participant.owner) || participant.coordinator !== asker || participant.isDown || participant.work.conflict !== null) continue;
+      if (
+        !asked.has(participant.owner) ||
+        participant.coordinator !== asker ||
+        participant.isDown ||
+        participant.work.conflict !== null
+      )
+        continue;
       if (participant.readyAt <= now) running!.commits.add(now, participant);
     }
     if (idle.size > 0) {
@@ -321,7 +327,8 @@ export class AgentActor implements Actor {
       alive[i >>> 3]! |= 1 << (i & 7);
       const depth = this.#model.queueDepth(agent);
       const context = this.#model.contextHash(agent);
-      if ((depth === this.#reportedDepth[i] && context === this.#reportedContext[i]) || rows.index.length === mesh.ROWS_MAX) continue;
+      if ((depth === this.#reportedDepth[i] && context === this.#reportedContext[i]) || rows.index.length === mesh.ROWS_MAX)
+        continue;
       this.#reportedDepth[i] = depth;
       this.#reportedContext[i] = context;
       rows.index.push(i);
@@ -355,7 +362,12 @@ export class AgentActor implements Actor {
       const isRunning = (!reload && this.#model.isAlive(agent, now)) || this.#model.restore(agent, context, now);
       (isRunning ? restored : failed).push(agent);
     }
-    const data: mesh.Restored = { id, agents: restored, context: restored.map((agent) => this.#model.contextHash(agent)), failed };
+    const data: mesh.Restored = {
+      id,
+      agents: restored,
+      context: restored.map((agent) => this.#model.contextHash(agent)),
+      failed,
+    };
     out.send({ contract: mesh.RestoredEvent, data, audience: hostPart(source), subject: id });
   }
 

@@ -45,7 +45,8 @@ export class Breakers {
     if (done + failed === 0) return [];
     const sector = this.#topology.sectorOf[cluster]!;
     const opened: string[] = [];
-    if (recordOutcomes(ensureBreaker(this.#clusters, cluster, CLUSTER, failed), done, failed, now)) opened.push(`cluster/${cluster}`);
+    if (recordOutcomes(ensureBreaker(this.#clusters, cluster, CLUSTER, failed), done, failed, now))
+      opened.push(`cluster/${cluster}`);
     if (recordOutcomes(ensureBreaker(this.#sectors, sector, SECTOR, failed), done, failed, now)) opened.push(`sector/${sector}`);
     return opened;
   }
@@ -111,7 +112,12 @@ export function recordOutcomes(breaker: CircuitBreaker | null, done: number, fai
 }
 
 /** Returns the breaker, creating it at the first failure. Returns null if there has been no failure yet. */
-function ensureBreaker(byNumber: Map<number, CircuitBreaker>, number: number, rules: BreakerRules, failed: number): CircuitBreaker | null {
+function ensureBreaker(
+  byNumber: Map<number, CircuitBreaker>,
+  number: number,
+  rules: BreakerRules,
+  failed: number,
+): CircuitBreaker | null {
   let breaker = byNumber.get(number) ?? null;
   if (breaker === null && failed > 0) byNumber.set(number, (breaker = new CircuitBreaker(rules)));
   return breaker;

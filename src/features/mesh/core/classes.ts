@@ -25,7 +25,13 @@ export const PRIOR_UNIT_SHARE: readonly number[] = [0.5, 0.5, 0.5, 0.001, 0.5, 0
 export const BASELINE_SERVICE_MS: readonly number[] = [10, 50, 200, 100, 150, 60_000];
 
 /** Returns the payload size for each class: prompt tokens for class D, and the abstract `weight` for all others. */
-export function payloadUnits({ weight = 0, tokens = 0 }: { readonly weight?: number; readonly tokens?: number }): readonly number[] {
+export function payloadUnits({
+  weight = 0,
+  tokens = 0,
+}: {
+  readonly weight?: number;
+  readonly tokens?: number;
+}): readonly number[] {
   return CLASSES.map((each) => (each === 'D' ? tokens : weight));
 }
 

@@ -3,7 +3,12 @@ import type { mesh } from '../../../core/contracts/index.ts';
 import { resolveStrategy } from './conductor.ts';
 
 const rules = (strategy: mesh.Begin['strategy'], more: Partial<mesh.Begin> = {}): unknown[] =>
-  resolveStrategy({ strategy, ...more }).phases.map(({ name, minimum, windowMs, timeoutMs }) => [name, minimum, windowMs, timeoutMs]);
+  resolveStrategy({ strategy, ...more }).phases.map(({ name, minimum, windowMs, timeoutMs }) => [
+    name,
+    minimum,
+    windowMs,
+    timeoutMs,
+  ]);
 
 test('each way to ask has its default share, window and time, unless somebody says otherwise', () => {
   expect(rules('gather')).toEqual([['agents', 950, 500, 5_000]]);

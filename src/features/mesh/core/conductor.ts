@@ -263,7 +263,8 @@ export class Conductor {
     // End the phase early if every agent is accounted for. Before T, that is only the case if all have abstained.
     const isComplete =
       current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
-    if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region))) this.#endPhase(run, current, now, out);
+    if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region)))
+      this.#endPhase(run, current, now, out);
   }
 
   /** Handles the timers `run/<id>` (a phase), `cut/<id>` (interrupted by a restart) and `wait/<id>` (queue timeout). */
@@ -454,7 +455,8 @@ export class Conductor {
   #targetedRegions({ sectors, clusters = [], agents = [] }: mesh.Where, alive: readonly number[]): readonly number[] {
     const { places } = this.#view;
     const { clusterOf, sectorOf } = places.topology;
-    const targetSectors = sectors ?? [...clusters, ...agents.map((agent) => clusterOf[agent]!)].map((cluster) => sectorOf[cluster]!);
+    const targetSectors =
+      sectors ?? [...clusters, ...agents.map((agent) => clusterOf[agent]!)].map((cluster) => sectorOf[cluster]!);
     const concerned = alive.filter((region) => targetSectors.some((sector) => places.regionOf(sector) === region));
     return concerned.length === 0 ? alive : concerned;
   }
@@ -716,7 +718,8 @@ export class Conductor {
     out: Effects,
   ): void {
     const { begin, phases, answers } = run;
-    if (estimateAgentCount(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2) this.lastCascadeAt = now;
+    if (estimateAgentCount(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2)
+      this.lastCascadeAt = now;
     this.counts[status === 'SUCCESS' || status === 'COMPLETE' ? 'done' : 'failed'] += 1;
     this.#runs.delete(begin.operation);
     out.timer(`run/${begin.operation}`, null);

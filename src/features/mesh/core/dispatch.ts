@@ -269,7 +269,8 @@ export class Dispatch {
   #step(now: number, out: Effects): number | null {
     if (this.isPlanning && now >= this.#planAt) this.#plan(now);
     if (this.#recounting > 0 || (now >= this.#recountAt && this.#mayRecount)) this.#recount(now, out);
-    const isReportingOver = now >= this.#reportsDueAt + LINGER_MS && (now >= this.#target + REPORT_WAIT_MS || this.#outstandingReports === 0);
+    const isReportingOver =
+      now >= this.#reportsDueAt + LINGER_MS && (now >= this.#target + REPORT_WAIT_MS || this.#outstandingReports === 0);
     const isOver = this.#isLearning || (this.#recounting === 0 && (isReportingOver || this.#isComplete));
     if (!isOver && !this.#isAborted && this.#decision !== 'ABORT') this.#send(now, out);
     if (this.isPlanning) return Math.max(now, Math.ceil(this.#planAt));
@@ -338,7 +339,9 @@ export class Dispatch {
 
   get #mayRecount(): boolean {
     if (this.#outcomes !== null) return !this.isPlanning && !this.#isLearning;
-    return !this.#hasAllReports && !this.#isAborted && (this.#waitsForCompletion || this.#recounts < RECOUNTS_MAX) && !this.isPlanning;
+    return (
+      !this.#hasAllReports && !this.#isAborted && (this.#waitsForCompletion || this.#recounts < RECOUNTS_MAX) && !this.isPlanning
+    );
   }
 
   /**
@@ -692,7 +695,8 @@ export class Dispatch {
         if (plan.fate[slot] === SUBSTITUTED) standbySlots.push({ slice, slot });
         else this.#add(own, plan.invited[slot]!);
       }
-      if (slice.operation.nextHedgeAt <= now) for (const slot of slice.operation.hedgesDue(now)) standbySlots.push({ slice, slot });
+      if (slice.operation.nextHedgeAt <= now)
+        for (const slot of slice.operation.hedgesDue(now)) standbySlots.push({ slice, slot });
     }
     this.#hedgeSlowest(standbySlots);
     for (const [host, agents] of own.entries()) if (agents.length > 0) this.#prepare(host, agents, null, now, out);
@@ -978,7 +982,11 @@ export class Dispatch {
       observation.reverseMs = slice.reverse[slot]!;
       observation.totalMs = total[slot]!;
       const agentClass = classOf[observation.agent]!;
-      accuracy.recordPrediction(registry.observations[observation.agent]!, this.#permille[agentClass]!, total[slot]! <= plan.leadMs[slot]!);
+      accuracy.recordPrediction(
+        registry.observations[observation.agent]!,
+        this.#permille[agentClass]!,
+        total[slot]! <= plan.leadMs[slot]!,
+      );
       if (agentClass === 0) {
         const expected = slice.half * estimator.centralMs(observation.agent, observation.depthBucket, observation.units);
         accuracy.recordPrecision(Math.abs(total[slot]! - expected) <= NEAR_MS);

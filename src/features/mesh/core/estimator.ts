@@ -195,7 +195,13 @@ export class Estimator {
     const { registry } = this;
     const { agent, units } = observation;
     const agentClass = registry.topology.classOf[agent]!;
-    if (!(observation.totalMs > 0) || !(observation.waitMs >= 0) || !(observation.serviceMs >= 0) || observation.totalMs === Infinity) return null;
+    if (
+      !(observation.totalMs > 0) ||
+      !(observation.waitMs >= 0) ||
+      !(observation.serviceMs >= 0) ||
+      observation.totalMs === Infinity
+    )
+      return null;
     const central = this.centralMs(agent, observation.depthBucket, units);
     const residual = clampLog(naturalLog(observation.totalMs / central), 4);
     if (this.#frozen.has(registry.topology.clusterOf[agent]!)) return null;
@@ -210,7 +216,9 @@ export class Estimator {
     const isShift = count > COLD.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
     if (observation.forwardMs !== null && observation.forwardMs > 0)
-      registry.forwardMs[agent]! *= naturalExp(gain * clampLog(naturalLog(observation.forwardMs / registry.forwardMs[agent]!), 1));
+      registry.forwardMs[agent]! *= naturalExp(
+        gain * clampLog(naturalLog(observation.forwardMs / registry.forwardMs[agent]!), 1),
+      );
     const reverse = registry.reverseMs[agent]!;
     registry.reverseMs[agent] = reverse + gain * (Math.min(observation.reverseMs, CLAMP * reverse + 1) - reverse);
     const level = registry.serviceMs[agent]!;

@@ -11,42 +11,13 @@
  * `members/` implements the mesh of a fleet's named members, as the state machines `Root`, `Coordinator` and `MemberHost`.
  */
 export type { Accuracy } from './accuracy.ts';
-export { AgentActor, type AgentActorOptions, type AgentModel, type SimulatedWork } from './agent-actor.ts';
+export { AgentActor, type AgentModel, type SimulatedWork } from './agent-actor.ts';
 /** Latency anomalies, and planning when to instruct each agent. */
-export { detectAnomalies, type Anomaly, freezeIfCoordinated } from './anomaly.ts';
-export {
-  ABSTAIN,
-  type ArrivalPlan,
-  type ArrivalRequest,
-  clusterSketch,
-  feasibleMs,
-  feasibleShare,
-  HOLD_POLICY,
-  type HoldPolicy,
-  HORIZON_MS,
-  LATE_JOIN,
-  leadSketch,
-  ownTarget,
-  planArrival,
-  type PlanResult,
-  SEND,
-  SUBSTITUTED,
-  hedgeWinner,
-} from './arrival.ts';
+export { HORIZON_MS, LATE_JOIN, leadSketch, planArrival, SUBSTITUTED, hedgeWinner } from './arrival.ts';
 /** Circuit breakers, agent classes, clock offsets and the conflict log. */
-export { Breakers } from './breakers.ts';
-export { CLASS_COUNTS, CLASSES, HUMAN, type ImpedanceClass, PRIOR_SERVICE_MS, BASELINE_SERVICE_MS } from './classes.ts';
-export { BOUND_MIN_MS, ClockBound, type ClockEstimate, type Exchange, type ExchangeResult, oneWayMs } from './clock-bound.ts';
-export {
-  ConflictLog,
-  type ConflictPage,
-  type ConflictQuery,
-  type ConflictRecord,
-  type ConflictType,
-  conflictPriority,
-  type ConflictResolution,
-  STRATEGY,
-} from './conflicts.ts';
+export { CLASS_COUNTS, CLASSES, HUMAN, BASELINE_SERVICE_MS } from './classes.ts';
+export { ClockBound, oneWayMs } from './clock-bound.ts';
+export { type ConflictPage, type ConflictRecord, type ConflictType, STRATEGY } from './conflicts.ts';
 export {
   JOB_ACTIVITY,
   NOTIFY_ACTIVITY,
@@ -61,45 +32,24 @@ export {
 } from './job-actor.ts';
 /** Operation strategies, the placement of agents, and the mesh actor with its status reports. */
 export { resolveStrategy } from './conductor.ts';
-export { type MeshLayout, MeshPlacement, encodeRuns, SKILLS } from './placement.ts';
+export { type MeshLayout, MeshPlacement, SKILLS } from './placement.ts';
 export {
   type AgentStatus,
   type Calibration,
-  type MeshQueryResult,
   type MeshQuery,
   MeshActor,
-  type MeshActorOptions,
   type MeshStatus,
   type SectorStatus,
 } from './mesh-actor.ts';
 export type { Sample } from './history.ts';
-export type { Outage, AvailabilityReport, AvailabilityDay } from './availability.ts';
-export { FAILURE_CLASSES, type FailureClass, type Incident, INCIDENTS_MAX } from './recovery.ts';
-export { type HeartbeatResult, applyHostHeartbeat } from './host-heartbeat.ts';
+export type { AvailabilityReport } from './availability.ts';
+export { type Incident, INCIDENTS_MAX } from './recovery.ts';
 /** Latency estimates, degraded modes, quorum decisions, and the registry and topology of agents. */
 export { criticalTau, Estimator, type Observation, TAUS } from './estimator.ts';
-export { type AdmissionDecision, allowedIn, type AdmissionRequest, type Mode, modeForActiveShare, MODES, RESTRICTIONS, type Restrictions } from './modes.ts';
-export { type CommitResult, Operation } from './operation.ts';
-export {
-  type BeforeT,
-  decideBeforeT,
-  QUORUM,
-  type Quorum,
-  type QuorumRule,
-  type Tally,
-  trinaryQuorum,
-  type Verdict,
-} from './quorum.ts';
-export {
-  type AgentRow,
-  DEGRADED_ABOVE,
-  impedanceScore,
-  Registry,
-  ROUTABLE_UP_TO,
-  type RouteResult,
-  SETTLED_AFTER,
-} from './registry.ts';
-export { AGENTS_MAX, type Growth, defaultClassCounts, type Shape, SHAPE, Topology } from './topology.ts';
+export { Operation } from './operation.ts';
+export { decideBeforeT, trinaryQuorum } from './quorum.ts';
+export { Registry, type RouteResult } from './registry.ts';
+export { AGENTS_MAX, defaultClassCounts, type Shape, SHAPE, Topology } from './topology.ts';
 /** The mesh of a fleet's named members. */
 export { Coordinator } from './members/coordinator.ts';
 export { admissionRefusal, meshHealth } from './members/health.ts';

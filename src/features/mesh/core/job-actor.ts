@@ -95,7 +95,8 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   handle(input: ActorInput, { now }: Context, out: Effects): void {
     if (input.kind === 'timer') return this.#advance(this.#jobs.get(parseJobNumber(input.key)), now, out);
     if (input.kind === 'activity' && input.key.startsWith('tell/')) return this.#onNotified(input.key, input.outcome, out);
-    if (input.kind === 'activity') return this.#onProgramEnded(this.#jobs.get(parseJobNumber(input.key)), input.outcome, now, out);
+    if (input.kind === 'activity')
+      return this.#onProgramEnded(this.#jobs.get(parseJobNumber(input.key)), input.outcome, now, out);
     const { type, data } = input.envelope;
     switch (type) {
       case mesh.OnCallIntent.type:

@@ -376,7 +376,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   #modeNow(): Mode {
     const { active, agents } = this.#totals();
     // Keep the previous mode until every region has reported.
-    if (this.#isRoot) return this.#regions.every(({ state }) => state !== null) ? modeForActiveShare(active / agents) : this.#mode;
+    if (this.#isRoot)
+      return this.#regions.every(({ state }) => state !== null) ? modeForActiveShare(active / agents) : this.#mode;
     return this.#aloneSince === null ? this.#rootMode : modeForActiveShare(active / agents);
   }
 
@@ -480,7 +481,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       }
       if (action === 'add') return this.#add(request, now, out);
       for (const audience of this.#places.layout.regions)
-        if (audience !== this.#me) out.send({ contract: mesh.OperateIntent, data: request, audience, subject: target, priority: 3 });
+        if (audience !== this.#me)
+          out.send({ contract: mesh.OperateIntent, data: request, audience, subject: target, priority: 3 });
     } else if (!source.startsWith(this.#places.layout.root) && action !== 'heal')
       return out.answer({ refused: 'send this request to the orchestrator' });
     out.answer(this.#coordinator?.operate(request, now, out) ?? {});
@@ -549,7 +551,13 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
         const row = registry.read(question.agent, question.now);
         const clock = coordinator.hostClock(this.#places.hostOf(row.cluster), question.now);
         const anomalies = detectAnomalies(coordinator.estimator, question.agent);
-        return { ...row, clock, anomalies, skills: registry.agentCapabilities(question.agent), goneSince: recovery.since(question.agent) };
+        return {
+          ...row,
+          clock,
+          anomalies,
+          skills: registry.agentCapabilities(question.agent),
+          goneSince: recovery.since(question.agent),
+        };
       }
       case 'conflicts':
         return coordinator?.conflicts.query(question) ?? null;

@@ -89,7 +89,11 @@ export type AdmissionDecision = { readonly ok: true } | { readonly ok: false; re
 /** Decides whether an operation may start in this mode. With `waits`, it is queued and starts when the mesh recovers. */
 export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy }: AdmissionRequest): AdmissionDecision {
   const rule = RESTRICTIONS[mode];
-  const deny = (why: string, waits = false): AdmissionDecision => ({ ok: false, waits, why: `the mesh is in mode ${mode}: ${why}` });
+  const deny = (why: string, waits = false): AdmissionDecision => ({
+    ok: false,
+    waits,
+    why: `the mesh is in mode ${mode}: ${why}`,
+  });
   if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide)))
     return deny('the operation needs approval (--yes)');
   if (approvedBy !== null && rule.approval !== 'none') return { ok: true };

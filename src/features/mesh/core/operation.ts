@@ -20,7 +20,13 @@ const STOPPED = 64;
  */
 const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
 
-export type CommitResult = 'counted' | 'outside-the-window' | 'clock-too-wide' | 'already-committed' | 'not-invited' | 'old-epoch';
+export type CommitResult =
+  | 'counted'
+  | 'outside-the-window'
+  | 'clock-too-wide'
+  | 'already-committed'
+  | 'not-invited'
+  | 'old-epoch';
 
 export class Operation {
   readonly id: string;

@@ -210,7 +210,8 @@ export class Recovery {
     for (const [sector, count] of this.#spans.at(-1)!) if (count > most) [worst, most] = [sector, count];
     this.#spans.push(new Map());
     if (this.#spans.length > 4) this.#spans.shift();
-    const grows = failures.length >= 3 && failures.slice(-3).every((count, i, all) => i === 0 || count >= CASCADE_GROWTH * all[i - 1]!);
+    const grows =
+      failures.length >= 3 && failures.slice(-3).every((count, i, all) => i === 0 || count >= CASCADE_GROWTH * all[i - 1]!);
     return grows && failures.at(-3)! > 0 && failures.at(-1)! >= CASCADE_MIN ? { sector: worst, failures } : null;
   }
 }

@@ -15,7 +15,9 @@ const CLUSTER = Array.from({ length: 10 }, (_, i) => 10 + i);
 function asked(questions: readonly (readonly [question: string, agents: readonly number[], say: (agent: number) => string])[]) {
   const suspicions = new Suspicions();
   const guilty = questions.flatMap(([question, agents, say], i) =>
-    suspicions.checkAnswers(question, new Map(agents.map((agent) => [agent, say(agent)])), by, 10_000 * i).map(({ agent }) => agent),
+    suspicions
+      .checkAnswers(question, new Map(agents.map((agent) => [agent, say(agent)])), by, 10_000 * i)
+      .map(({ agent }) => agent),
   );
   return { guilty, suspected: suspicions.agents };
 }

@@ -68,7 +68,8 @@ export class Suspicions {
     for (const sameClass of grouped(peers, by.classOf)) {
       const agreed = sameClass.length < PEERS_MIN ? all : consensusAnswer(sameClass, answers);
       if (agreed === null) continue;
-      for (const agent of sameClass) if (answers.get(agent) !== agreed && !this.#suspects.has(agent)) this.#suspects.set(agent, NONE);
+      for (const agent of sameClass)
+        if (answers.get(agent) !== agreed && !this.#suspects.has(agent)) this.#suspects.set(agent, NONE);
     }
     const faulty: Contradiction[] = [];
     for (const cluster of grouped(peers, by.clusterOf)) {

@@ -45,7 +45,8 @@ export function invite(type: string, offering: readonly GatherTarget[], options:
   const named = new Set(options.members);
   const present = new Set(offering.map(({ name }) => name));
   const absent = [...named].filter((name) => !present.has(name));
-  if (absent.length > 0) throw new SkeinError('no-members', `gather: no available member called ${formatNames(absent)} offers ${type}`);
+  if (absent.length > 0)
+    throw new SkeinError('no-members', `gather: no available member called ${formatNames(absent)} offers ${type}`);
   const wanted = Object.entries(options.labels ?? {});
   const invited = offering.filter(
     ({ name, labels }) => (named.size === 0 || named.has(name)) && wanted.every(([key, value]) => labels?.[key] === value),

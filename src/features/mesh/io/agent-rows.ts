@@ -14,7 +14,15 @@ import { mesh } from '../../../core/contracts/index.ts';
 import { TimingWheel } from '../../../core/structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
 import { type AnswerBatch, answerDigest, type Refusal, errorToConflict } from './answers.ts';
-import { buildsOn, contextText, divergenceConflict, type DecodedBroadcast, decodeBroadcast, isProbe, payloadText } from './context.ts';
+import {
+  buildsOn,
+  contextText,
+  divergenceConflict,
+  type DecodedBroadcast,
+  decodeBroadcast,
+  isProbe,
+  payloadText,
+} from './context.ts';
 import type { Deliveries } from './deliveries.ts';
 import { commitParked, COMMITTED, type GateOrder, PARKED } from './gate.ts';
 import { Cancelled, type WorkInProgress, type ModuleCalls } from './module-calls.ts';

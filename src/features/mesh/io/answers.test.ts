@@ -17,7 +17,11 @@ test('the size limit counts bytes, and names itself', () => {
 test('shortened texts never end in half a character, and digests differ if the answers do', () => {
   for (const length of [179, 199, 998, 999]) {
     const [a, b] = ['a', 'b'].map((end) => `${'x'.repeat(length)}😀${'y'.repeat(50)}${end}`);
-    expect([answerDigest(a).isWellFormed(), answerDigest(a).length <= 200, excerpt(a).isWellFormed()]).toEqual([true, true, true]);
+    expect([answerDigest(a).isWellFormed(), answerDigest(a).length <= 200, excerpt(a).isWellFormed()]).toEqual([
+      true,
+      true,
+      true,
+    ]);
     expect(answerDigest(a)).not.toBe(answerDigest(b));
   }
 });

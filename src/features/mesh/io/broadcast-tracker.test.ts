@@ -8,7 +8,11 @@ test('a text is given once in a life, however often and while it is told', async
   const given = new BroadcastTracker();
   const texts: string[] = [];
   const hear = (text: string): string => `${text} is the ${texts.push(text)}th`;
-  const told = [given.deliver(7, 0, ['one'], hear), given.deliver(7, 0, ['one'], hear), given.deliver(7, 0, ['one', 'two'], hear)];
+  const told = [
+    given.deliver(7, 0, ['one'], hear),
+    given.deliver(7, 0, ['one'], hear),
+    given.deliver(7, 0, ['one', 'two'], hear),
+  ];
   expect(await Promise.all(told)).toEqual(['one is the 1th', undefined, 'two is the 2th']);
   await given.deliver(7, ONE, ['two'], hear);
   expect(texts).toEqual(['one', 'two']);

@@ -284,7 +284,8 @@ function heartbeat(): boolean {
     const agent = agents[i]!;
     if (isAlive[agent] === 0) continue;
     alive[i >>> 3]! |= 1 << (i & 7);
-    if ((depth[agent] === reportedDepth[i] && context[agent] === reportedContext[i]) || changed.index.length === mesh.ROWS_MAX) continue;
+    if ((depth[agent] === reportedDepth[i] && context[agent] === reportedContext[i]) || changed.index.length === mesh.ROWS_MAX)
+      continue;
     reportedDepth[i] = depth[agent]!;
     reportedContext[i] = context[agent]!;
     changed.index.push(i);
@@ -322,7 +323,9 @@ async function traffic({ mix, count, perSecond, to, withinMs }: Extract<ParentMe
       say(contract, to, data(sentCount, rows.agents[sentCount % rows.agents.length]!, Math.floor(now())), 2);
     }
     // oxlint-disable-next-line no-await-in-loop -- the loop has other things to do between two frames
-    await new Promise((resolve) => void (sentCount >= due || spoke.pressured(to) ? setTimeout(resolve, 1) : setImmediate(resolve)));
+    await new Promise(
+      (resolve) => void (sentCount >= due || spoke.pressured(to) ? setTimeout(resolve, 1) : setImmediate(resolve)),
+    );
   }
 }
 

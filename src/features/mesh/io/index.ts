@@ -2,7 +2,6 @@
 export { meshHostName, MESH_REALM, meshAddress } from './membership.ts';
 export { nextContext, type ReplayPayload, contextText } from './context.ts';
 export type { WorkInProgress } from './module-calls.ts';
-export type { AnswerBatch } from './answers.ts';
 export { usualMs, type WorkName, type AgentActions, type AgentCall, type AgentProgram } from './work.ts';
 export { AgentHosts } from './agent-hosts.ts';
 export type { HostFigures } from './host-thread.ts';

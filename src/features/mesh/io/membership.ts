@@ -52,7 +52,11 @@ export function admitAll(hosts: number, crypto: Crypto, now: number): readonly H
   return indexes.map((index) => ({ host: meshHostName(index), seed: seeds[index]!, authority: trusted, records, at: now }));
 }
 
-export function createSocketIdentity({ host, seed, authority, records, at }: HostCredentials, crypto: Crypto, incarnation = 1): SocketIdentity {
+export function createSocketIdentity(
+  { host, seed, authority, records, at }: HostCredentials,
+  crypto: Crypto,
+  incarnation = 1,
+): SocketIdentity {
   const ring = new KeyRing([authority], crypto);
   for (const record of records) {
     const refused = ring.apply(record, at);

@@ -266,7 +266,8 @@ export class TwoPhase {
 
   async #abort(part: Part): Promise<void> {
     const { actions, calls } = this.#options;
-    const abort = (waitingOn: AgentCall['waitingOn']): unknown => actions.abort?.(this.#callArgument(part, waitingOn), part.prepared);
+    const abort = (waitingOn: AgentCall['waitingOn']): unknown =>
+      actions.abort?.(this.#callArgument(part, waitingOn), part.prepared);
     try {
       await calls.run({ ...this.#finalCallRequest(part), isCleanup: true }, abort, () => null);
     } catch (error) {

@@ -133,7 +133,10 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       bus: hosts.bus,
       home,
       directory: storeDirectory(home, agents),
-      rooms: [() => new MonitoredActor(new MeshActor({ layout, me, plan: cost.plan, stageAnswer }), picture, cost), () => new JobActor()],
+      rooms: [
+        () => new MonitoredActor(new MeshActor({ layout, me, plan: cost.plan, stageAnswer }), picture, cost),
+        () => new JobActor(),
+      ],
       activities: running.activities,
       // Permit the job activities, because the user named these programs when starting the mesh.
       rules: [{ kind: 'effect', name: `${JOB_ACTOR}.*` }],

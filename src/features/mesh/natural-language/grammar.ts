@@ -61,7 +61,11 @@ function parseClauses(text: string, failed: Set<number>): readonly Call[] | null
     if (others !== null) return [first!, ...others];
   }
   const broadcast = matchUnquoted(text);
-  if (broadcast !== null && !QUALIFIER.test(broadcast.input.text) && splits.every(([, start]) => !parseClauses(text.slice(start), failed)))
+  if (
+    broadcast !== null &&
+    !QUALIFIER.test(broadcast.input.text) &&
+    splits.every(([, start]) => !parseClauses(text.slice(start), failed))
+  )
     return [broadcast];
   failed.add(text.length);
   return null;

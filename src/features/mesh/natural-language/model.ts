@@ -36,7 +36,11 @@ export async function translateSentence(
   from: { readonly cwd: string; readonly env: Readonly<Record<string, string | undefined>> },
 ): Promise<Outcome<MeshCommandRequest>> {
   if (['yes', 'no'].includes(parseSentence(text).kind)) return { ok: true, value: { verb: 'say', text } };
-  const modelOptions = { ...DEFAULT_MODEL_OPTIONS, baseUrl: baseUrl ?? (from.env['SKEIN_MODEL_BASE_URL'] || null), apiKeyEnv: apiKeyEnv ?? null };
+  const modelOptions = {
+    ...DEFAULT_MODEL_OPTIONS,
+    baseUrl: baseUrl ?? (from.env['SKEIN_MODEL_BASE_URL'] || null),
+    apiKeyEnv: apiKeyEnv ?? null,
+  };
   const chosen = chooseModel(name, `model:${name}`, modelOptions, from);
   if (!chosen.ok) {
     const next = chosen.next.replace('--agent model:', '--model ').replace('example model:', 'example ');

@@ -33,7 +33,8 @@ export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }
   if (stray !== undefined) throw new UnclearSentenceError(`the exception ${stray} is not part of ${listTargets(chosen)}`);
   const left = all.filter((target) => !spared.includes(target));
   if (left.length === 0) throw new UnclearSentenceError('the exceptions leave no target');
-  if (left.length > TARGETS_MAX) throw new UnclearSentenceError(`that leaves ${left.length} sectors; a sentence can name ${TARGETS_MAX}`);
+  if (left.length > TARGETS_MAX)
+    throw new UnclearSentenceError(`that leaves ${left.length} sectors; a sentence can name ${TARGETS_MAX}`);
   return left;
 }
 

@@ -146,7 +146,8 @@ export class LatencyModel {
       this.reverseMs[agent] = trip * (1 - share);
       this.#jitter[agent] = LATENCY_MODEL.jitterShare[c]! * this.#spread(LATENCY_MODEL.jitterSpreadOfAgents);
       this.serviceMs[agent] = BASELINE_SERVICE_MS[c]! * this.#spread(LATENCY_MODEL.serviceSpreadOfAgents);
-      this.#load[agent] = LATENCY_MODEL.utilisation[0] + this.#random.unit() * (LATENCY_MODEL.utilisation[1] - LATENCY_MODEL.utilisation[0]);
+      this.#load[agent] =
+        LATENCY_MODEL.utilisation[0] + this.#random.unit() * (LATENCY_MODEL.utilisation[1] - LATENCY_MODEL.utilisation[0]);
       this.depth[agent] = this.#depthDraw(agent);
       if (this.#random.chance(LATENCY_MODEL.downShare)) this.#markDown(agent, -this.#random.unit() * LATENCY_MODEL.downMs);
     }
@@ -199,15 +200,19 @@ export class LatencyModel {
     let forward = this.forwardMs[agent]! * slow;
     const scale = this.forwardMs[agent]! * this.#jitter[agent]!;
     forward += scale * Math.abs(this.#gauss());
-    if (this.#random.chance(LATENCY_MODEL.tailShare)) forward += scale * (1 - this.#random.unit()) ** (-1 / LATENCY_MODEL.tailShape);
+    if (this.#random.chance(LATENCY_MODEL.tailShare))
+      forward += scale * (1 - this.#random.unit()) ** (-1 / LATENCY_MODEL.tailShape);
     if (this.#random.chance(LATENCY_MODEL.redeliveredShare)) forward += LATENCY_MODEL.redeliveredMs;
     const level = this.serviceMs[agent]!;
     const sigma = LATENCY_MODEL.serviceSpread[c]!;
     let service =
-      (level * (1 + LATENCY_MODEL.weightSlope[c]! * (c === 3 ? 0 : units)) + (c === 3 ? units * LATENCY_MODEL.prefillMsPerToken : 0)) *
+      (level * (1 + LATENCY_MODEL.weightSlope[c]! * (c === 3 ? 0 : units)) +
+        (c === 3 ? units * LATENCY_MODEL.prefillMsPerToken : 0)) *
       this.#spread(sigma);
     if (this.#random.chance(LATENCY_MODEL.stragglerShare[c]!))
-      service *= LATENCY_MODEL.stragglerTimes[0] + this.#random.unit() * (LATENCY_MODEL.stragglerTimes[1] - LATENCY_MODEL.stragglerTimes[0]);
+      service *=
+        LATENCY_MODEL.stragglerTimes[0] +
+        this.#random.unit() * (LATENCY_MODEL.stragglerTimes[1] - LATENCY_MODEL.stragglerTimes[0]);
     if (this.#random.chance(LATENCY_MODEL.coldShare[c]!)) service += LATENCY_MODEL.coldMs[c]!;
     const depth = this.depth[agent]!;
     let wait = 0;

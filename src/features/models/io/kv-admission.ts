@@ -39,7 +39,10 @@ export class KvAdmission {
     if (tokens !== null) this.#routing.setBudget(server, tokens);
   }
 
-  async measureRequest(prompt: Prompt, headers: Headers): Promise<Pick<inference.InferenceRequest, 'tokens' | 'tokensMin' | 'weight'>> {
+  async measureRequest(
+    prompt: Prompt,
+    headers: Headers,
+  ): Promise<Pick<inference.InferenceRequest, 'tokens' | 'tokensMin' | 'weight'>> {
     const need = await this.#counter.count(prompt, this.#routing.serving(prompt.model, performance.now()), headers);
     return { ...need, weight: this.#weights.get(prompt.client) ?? 1 };
   }

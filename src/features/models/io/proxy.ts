@@ -302,7 +302,9 @@ class ProxyServer {
     outgoing.on('error', (error: NodeJS.ErrnoException) =>
       onBroken(error.message, UNREACHABLE_CODES.has(error.code ?? '') ? 'gone' : 'failed'),
     );
-    outgoing.setTimeout(FIRST_BYTE_MS_MAX, () => call.cut(`no data for ${(isBegun ? PAUSE_MS_MAX : FIRST_BYTE_MS_MAX) / 1000} s`));
+    outgoing.setTimeout(FIRST_BYTE_MS_MAX, () =>
+      call.cut(`no data for ${(isBegun ? PAUSE_MS_MAX : FIRST_BYTE_MS_MAX) / 1000} s`),
+    );
     outgoing.on('response', (incoming) => {
       incoming.on('error', () => {}); // handled by `close`, which follows
       const { statusCode: status = 502, headers: answered } = incoming;

@@ -29,7 +29,9 @@ export function groupingLandedChecks(check: Check): Check {
     if (guards.length <= SEPARATE_MAX) return check(payload, io);
     // Do not group if the change alters the checks, because each is then compared with its previous version.
     let result = await check(single?.altersChecks === true ? payload : { ...payload, guards: groupGuards(guards) }, io);
-    const failed = result.verdicts.some(({ check: name, status }) => name.startsWith(PREFIX + GROUP_TASK_ID) && status !== 'green');
+    const failed = result.verdicts.some(
+      ({ check: name, status }) => name.startsWith(PREFIX + GROUP_TASK_ID) && status !== 'green',
+    );
     if (failed) result = await check(payload, io);
     return { ...result, verdicts: mergePassingVerdicts(result.verdicts) };
   };

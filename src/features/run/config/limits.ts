@@ -51,7 +51,11 @@ const EXAMPLES: Readonly<Record<keyof Amounts, string>> = {
   minutes: '30',
 };
 /** Limits of the whole run that are set by their own flags instead of `--limit`. */
-const RUN_LIMIT_FLAGS: Readonly<Record<string, string>> = { cost: '--max-cost 5', agents: '--max-agents 2', minutes: '--max-minutes 30' };
+const RUN_LIMIT_FLAGS: Readonly<Record<string, string>> = {
+  cost: '--max-cost 5',
+  agents: '--max-agents 2',
+  minutes: '--max-minutes 30',
+};
 
 interface FileLimits {
   readonly run?: Amounts | undefined;
@@ -67,7 +71,10 @@ export function checkLimitTargets(flags: Overrides, agents: readonly string[]): 
     const target = LIMIT.exec(text)![1]!;
     const known = ['run', 'each', ...agents];
     if (!known.includes(target))
-      return usage(`--limit ${text}: this run has no agent named ${target}${hint(target, known)}`, `use one of ${known.join(', ')}`);
+      return usage(
+        `--limit ${text}: this run has no agent named ${target}${hint(target, known)}`,
+        `use one of ${known.join(', ')}`,
+      );
   }
   return { ok: true, value: null };
 }

@@ -177,7 +177,9 @@ export function buildRunRequest(
       ...(allow.value.length === 0 ? {} : { allow: allow.value }),
       ...(reviewer === null ? {} : { reviewer: toAgentChoice(reviewer) }),
       ...(routing === undefined ? {} : { routing }),
-      ...(senior === null ? {} : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? toAgentChoice(senior) }),
+      ...(senior === null
+        ? {}
+        : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? toAgentChoice(senior) }),
       ...sandboxAccess(flags, file),
       ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),

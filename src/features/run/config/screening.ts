@@ -8,7 +8,10 @@ import { FLAG_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { type Overrides, usage } from './overrides.ts';
 import type { SkeinFile } from './skein-file.ts';
 
-export function parseScreeningOptions(flags: Overrides, file: SkeinFile): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
+export function parseScreeningOptions(
+  flags: Overrides,
+  file: SkeinFile,
+): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
   const named = [...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.hold ?? [])];
   const wrong = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
   if (wrong !== undefined) return usage(`--hold: "${wrong}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);

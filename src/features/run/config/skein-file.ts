@@ -407,7 +407,8 @@ function findProblems(value: unknown): Finding[] {
       keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
       // Validate a map against its own schema. The union would report that it must be a string.
       if (isMap(check))
-        for (const error of validatorLibrary().Errors(CheckEntry, check)[1]) addSchemaError(['checks', String(i)], CheckEntry, error);
+        for (const error of validatorLibrary().Errors(CheckEntry, check)[1])
+          addSchemaError(['checks', String(i)], CheckEntry, error);
     }
   // Skip agents that already have a problem. The union would add why each is not of the other two kinds.
   const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));

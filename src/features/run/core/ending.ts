@@ -33,7 +33,9 @@ export function runEnding(
   const awaitedAction = has('held') ? 'review' : has('needs-input') ? 'input' : null;
   if (run.phase === 'draining' && reason !== 'review') return { phase: 'stopped', reason, detail };
   if (run.phase === 'draining')
-    return !probing && tasks.every(({ state }) => isOver(state)) ? done : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
+    return !probing && tasks.every(({ state }) => isOver(state))
+      ? done
+      : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
   const open = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
   // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
   const idle = open.every(({ state }) => state === 'waiting');

@@ -1,9 +1,16 @@
 /** Exports of the deterministic core of a run, which makes every decision from the baseline checks to the last landed commit. */
-export { type WorkQuestion, WorkActor, type WorkView } from './work-actor.ts';
+export { WorkActor, type WorkView } from './work-actor.ts';
 export { agentScopes } from '../agents/core/halted-agents.ts';
 export { hashOfRecords, hashOfRequest } from '../history/core/record-hash.ts';
 export { findRegressions, testCounts } from '../verdict/core/landing-rule.ts';
-export { screen, type Change, needsContent, type Screening, screenNewCode, type NewCodeFindings } from '../verdict/core/screening/screen.ts';
+export {
+  screen,
+  type Change,
+  needsContent,
+  type Screening,
+  screenNewCode,
+  type NewCodeFindings,
+} from '../verdict/core/screening/screen.ts';
 export { commitMessage, templateProblem, verdictText } from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { clip } from './record-size.ts';
@@ -14,7 +21,6 @@ export {
   type ParsedTasks,
   parseTasks,
   taskFromFields,
-  taskFromMessage,
   type TaskProblem,
   tasksFromMessages,
   type CsvReader,
@@ -22,12 +28,20 @@ export {
   parseFolder,
 } from '../tasks/core/task-file.ts';
 export { type ReadOptions, RECORDS_MAX, TASKS_MAX } from '../tasks/core/draft.ts';
-export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow } from '../plan/core/plan.ts';
-export { editsText, FAILURE_MAX, type FailureInput, failureText } from '../verdict/core/failure-text.ts';
-export { findCompiledOutput, isHandWritten, type Linguist, parseLinguistAttributes, type LinguistAttributes } from '../verdict/core/screening/hand-written.ts';
+export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';
+export { failureText } from '../verdict/core/failure-text.ts';
+export { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../verdict/core/screening/hand-written.ts';
 export { type CheckCommand, type CheckUse, definesCheck, traceChecks } from '../verdict/core/screening/check-scripts.ts';
 export { compileClaims } from '../verdict/core/screening/claims.ts';
-export { baseName, isCode, isDocument, isLockFile, isManifest, isTestData, isTestFile } from '../verdict/core/screening/file-roles.ts';
+export {
+  baseName,
+  isCode,
+  isDocument,
+  isLockFile,
+  isManifest,
+  isTestData,
+  isTestFile,
+} from '../verdict/core/screening/file-roles.ts';
 export type { Versions } from '../verdict/core/screening/manifest-changes.ts';
 export { type Mixer, mixerForPath } from '../verdict/core/screening/mixed-files.ts';
 export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, findProof } from '../verdict/core/test-review.ts';

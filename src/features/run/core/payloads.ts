@@ -150,7 +150,12 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
 /** Builds the payload that applies a queued change on top of the commit `onto`. */
 export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto: string, now: number): work.ComposePayload {
   const { fence, change, base } = task.landing!;
-  const message = commitMessage({ run: run.spec, task: task.spec, attempt: queuedAttempt(task, task.landing!), merge: task.merge });
+  const message = commitMessage({
+    run: run.spec,
+    task: task.spec,
+    attempt: queuedAttempt(task, task.landing!),
+    merge: task.merge,
+  });
   const merge = task.merge?.prepared === undefined ? {} : { merge: task.merge.commit, base: task.merge.prepared.onto };
   return { ...runFields(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000), ...merge };
 }

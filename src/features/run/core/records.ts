@@ -85,7 +85,9 @@ export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunS
     spec,
     order,
     state: isSkipped ? 'passed-over' : 'waiting',
-    detail: isSkipped ? `it runs modified copies of the code, which needs the full sandbox; the sandbox here is "${sandbox}"` : '',
+    detail: isSkipped
+      ? `it runs modified copies of the code, which needs the full sandbox; the sandbox here is "${sandbox}"`
+      : '',
     fence: 0,
     startedAt: null,
     endedAt: null,

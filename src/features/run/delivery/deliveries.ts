@@ -98,7 +98,9 @@ export class Deliveries {
   async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<CachedRun['history']>['found'] {
     const history = await RunHistory.read(io, this.#repository, run);
     const { landings = [] } = history ?? {};
-    const isOnBranch = derivedCommitMatcher(history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head));
+    const isOnBranch = derivedCommitMatcher(
+      history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head),
+    );
     const last = landings.findIndex(({ commit }) => commit === pushed);
     return {
       landed: new Set(landings.filter(isOnBranch).map(({ task }) => task)),

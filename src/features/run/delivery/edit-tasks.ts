@@ -128,7 +128,10 @@ async function enqueue(
     if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);
     const capacity = addedTaskCapacity(view.tasks);
     if (capacity < missing.length && !wait)
-      return refused(queueFull(view, capacity, missing.length), 'add --wait to wait for room, or try again when tasks have ended');
+      return refused(
+        queueFull(view, capacity, missing.length),
+        'add --wait to wait for room, or try again when tasks have ended',
+      );
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
     if (capacity <= 0 || performance.now() < nextAt) {
       await sleep(capacity <= 0 ? PACE_MS : nextAt - performance.now());
@@ -184,7 +187,11 @@ function withFreeIds(
   return { specs, notes: [...renamed].map(([from, to]) => `the run has another task ${from}, so this one is ${to}`) };
 }
 
-function toAddTaskRequest(run: string, by: string, { id, title, text, needs, claims, capabilities }: work.TaskSpec): work.AddTask {
+function toAddTaskRequest(
+  run: string,
+  by: string,
+  { id, title, text, needs, claims, capabilities }: work.TaskSpec,
+): work.AddTask {
   const content = { title: wellFormed(title), text: wellFormed(text), needs, claims: claims.map(wellFormed) };
   return { run, task: id, by, ...content, ...(capabilities === undefined ? {} : { capabilities }) };
 }

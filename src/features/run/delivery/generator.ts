@@ -29,7 +29,11 @@ export type Generated =
 const PATHS_NAMED = 3;
 const DIFF_BYTES_MAX = 256 * 1024 * 1024;
 
-export async function generate(deps: GeneratorDependencies, target: TreeOfRun & work.Regenerate, io: ActivityIo): Promise<Generated> {
+export async function generate(
+  deps: GeneratorDependencies,
+  target: TreeOfRun & work.Regenerate,
+  io: ActivityIo,
+): Promise<Generated> {
   const gitOptions = await runtimeGit(io, deps.places, target);
   const standIn = buildCommit({ tree: target.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
   const base = await writeCommit(gitOptions.objects, standIn, false);
@@ -58,7 +62,9 @@ export async function generate(deps: GeneratorDependencies, target: TreeOfRun & 
     const added = diff.out.replaceAll(/^[-@].*\n/gm, '').replaceAll(/^\+/gm, '');
     return deps.mask(added) === added ? { ok: true, tree } : failed(`\`${command}\` wrote a secret into a derived file`);
   };
-  const generated = await deps.checks(target.repository).withCheckout(target, 'regenerate', io, job, async (tree) => keepIndex(tree, base));
+  const generated = await deps
+    .checks(target.repository)
+    .withCheckout(target, 'regenerate', io, job, async (tree) => keepIndex(tree, base));
   if (io.signal.aborted) throw new ActivityError('regenerating was cancelled', { retryable: true });
   return generated;
 }

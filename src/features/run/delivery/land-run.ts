@@ -111,7 +111,12 @@ export async function landRun(
   const unusableChecks = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
   if (unusableChecks.length > 0 && !acceptsUnusableChecks(view)) {
     const next = `repair the check and run skein land ${run} again, or merge without checks: git merge skein/${run}`;
-    return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, unusableChecks, next);
+    return refuse(
+      'refused',
+      `the changes of run ${run} could not be checked on the current ${report.branch}`,
+      unusableChecks,
+      next,
+    );
   }
   const final = await applyCommitRules(io, repository, plan, {
     hooks: options.hooks ?? true,

@@ -51,7 +51,8 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
     const sides = { ours: await filesAt(labels.ours), theirs: await filesAt(labels.theirs) };
     const [before, after] = [await listTreeFiles(io, options, merged.tree), await listTreeFiles(io, options, taken.tree)];
     // Returns '' for a missing file or a submodule, which has no blob.
-    const readBlobText = async (id?: string): Promise<string> => (id ? (await git(io, ['cat-file', 'blob', id], options)).out : '');
+    const readBlobText = async (id?: string): Promise<string> =>
+      id ? (await git(io, ['cat-file', 'blob', id], options)).out : '';
     const marked: work.Violation[] = [];
     const dropped: work.ReviewReason[] = [];
     for (const path of new Set([...conflicts, ...before.keys(), ...after.keys()])) {

@@ -40,7 +40,10 @@ export class Notifier {
       this.#seen.add(key);
       this.#sending = this.#sending
         .then(async () => {
-          const halted = await new Halts(repositoryPlaces(this.#repository)).refusal([`run/${run.spec.run}`, ...(run.spec.scopes ?? [])]);
+          const halted = await new Halts(repositoryPlaces(this.#repository)).refusal([
+            `run/${run.spec.run}`,
+            ...(run.spec.scopes ?? []),
+          ]);
           if (halted !== null) throw new Error(halted.what);
           const via = /^https?:\/\//i.test(this.#target) ? 'webhook' : 'command';
           await this.#send(via, JSON.stringify(this.#buildPayload(run.spec.run, task)));

@@ -9,7 +9,13 @@ import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { gitOk, repositoryAt } from '../workspace/io/repository/git.ts';
 import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions, type ObjectOptions } from '../workspace/io/repository/merge-commits.ts';
+import {
+  contains,
+  mergeBase,
+  mergeCommits,
+  objectStoreOptions,
+  type ObjectOptions,
+} from '../workspace/io/repository/merge-commits.ts';
 import { taskSlug } from '../workspace/io/repository/names.ts';
 import { resolveCommit } from '../workspace/io/repository/open.ts';
 import { keepRef } from '../workspace/io/repository/refs.ts';
@@ -58,7 +64,13 @@ export function publishTasks(
     const retryCommand = formatRetryCommand([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string')
-      return tasks.map((task) => ({ task, ...pullRequestText(view, task), published: false, why: service, commands: [retryCommand] }));
+      return tasks.map((task) => ({
+        task,
+        ...pullRequestText(view, task),
+        published: false,
+        why: service,
+        commands: [retryCommand],
+      }));
     const base = await service.fetchBase();
     if (base === null) {
       const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
@@ -113,7 +125,9 @@ class TaskPublisher {
     const branch = `skein/${run}-${taskSlug(task)}`;
     const { merged, url: openUrl } = await this.#findPullRequests(task);
     const pushed = await service.fetchBranch(branch);
-    const needs = new Set(this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)));
+    const needs = new Set(
+      this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
+    );
     const requestedMerges = new Set<string>();
     // Each iteration finishes, finds another task to stack on, or has the run merge another commit.
     for (;;) {

@@ -124,12 +124,19 @@ export class PullRequestService {
       // If an open pull request has this head and base, even across forks, gh's error names its URL.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
       if (url === undefined)
-        throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#retryCommand, [stderr.toString().trim()]);
+        throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#retryCommand, [
+          stderr.toString().trim(),
+        ]);
     }
     const now = await this.#view(url, 'title,body,baseRefName');
     const { title, body } = mergeDescription({ title: now.title ?? draft.title, body: now.body ?? '' }, draft);
     const base = draft.base === undefined || draft.base === now.baseRefName ? [] : ['--base', draft.base];
-    await this.#run(['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base], 'gh pr edit', this.#retryCommand, body);
+    await this.#run(
+      ['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base],
+      'gh pr edit',
+      this.#retryCommand,
+      body,
+    );
     return { url, isNew: false };
   }
 

@@ -83,7 +83,10 @@ async function isOnlyInFork(repository: string, fork: string, base: string | und
 
 /** Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`. */
 async function hostedRepository(repository: string, remote: string, url: string = remote): Promise<HostedRepository | null> {
-  return parseHostedUrl(url) ?? parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim());
+  return (
+    parseHostedUrl(url) ??
+    parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim())
+  );
 }
 
 function parseHostedUrl(url: string): HostedRepository | null {

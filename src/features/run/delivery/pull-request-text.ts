@@ -38,7 +38,9 @@ export function pullRequestText(
     return items.length === 0 ? [] : [`## ${heading}`, '', ...lead, ...shown, ...rest, ''];
   };
   const quoted = (heading: string, items: readonly Task[], getText: (one: Task) => string): string[] => {
-    const blocks = items.flatMap((one) => (getText(one).trim() === '' ? [] : `${escapeMarkdown(one.spec.id)}:\n\n${fenced(getText(one))}\n`));
+    const blocks = items.flatMap((one) =>
+      getText(one).trim() === '' ? [] : `${escapeMarkdown(one.spec.id)}:\n\n${fenced(getText(one))}\n`,
+    );
     return section(heading, blocks, QUOTED_CHARS_MAX);
   };
   const listed = (items: readonly Task[], getLines: (one: Task) => readonly string[]): string[] =>
@@ -50,7 +52,9 @@ export function pullRequestText(
   const header = ['| task | agent | files | lines | commit | result |', '|---|---|---|---|---|---|'];
   const open = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${escapeMarkdown(spec.id)}`);
   const body = [
-    ...quoted('Description', originals, ({ spec }) => (spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`)),
+    ...quoted('Description', originals, ({ spec }) =>
+      spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`,
+    ),
     ...section('What changed', landed.map(formatTaskRow), LIST_CHARS_MAX, header),
     ...quoted('Last messages of the agents', landed, (one) => landedAttempt(one)?.said ?? ''),
     ...section('Checks', checks.length === 0 ? ['- none ran'] : checks),

@@ -77,7 +77,8 @@ async function compose(
   const files = [...new Set([...before.keys(), ...after.keys()])].filter((path) => before.get(path) !== after.get(path));
   const { repository, screening } = payload;
   const screened =
-    screening && (await screenOutput(deps.pure, { ...screening, repository, before: tree, after: generated.tree }, gitOptions, io));
+    screening &&
+    (await screenOutput(deps.pure, { ...screening, repository, before: tree, after: generated.tree }, gitOptions, io));
   return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length, ...screened } };
 }
 

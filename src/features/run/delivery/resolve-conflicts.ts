@@ -52,7 +52,10 @@ function needsPerson({ state }: work.TaskRecord): boolean {
   return state === 'held' || state === 'needs-input';
 }
 
-function unfinishedTaskError({ spec: { run }, reason, detail: why }: work.RunRecord, { spec, state, detail }: work.TaskRecord): Error {
+function unfinishedTaskError(
+  { spec: { run }, reason, detail: why }: work.RunRecord,
+  { spec, state, detail }: work.TaskRecord,
+): Error {
   const [name, task] = [`task ${spec.id}`, `${run} ${shellWord(spec.id)}`];
   if (state === 'held') return failure('refused', `${name} needs review: ${detail}`, `skein review ${task}`);
   if (state === 'needs-input') return failure('refused', `${name} needs input: ${detail}`, `skein reply ${task} -m TEXT`);

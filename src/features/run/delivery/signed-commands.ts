@@ -20,10 +20,19 @@ interface RunCommand {
 
 /** Sends a signed command. An answer means that the run has durably handled it, although it may have ignored it. */
 export async function sendSigned(places: Places, verb: SignedCommand, data: RunCommand): Promise<HostReply> {
-  return callHost(places.hostFile(data.run), { verb, [verb]: data, proof: await signCommand(places, verb, data) }, HOST_TIMEOUT_MS);
+  return callHost(
+    places.hostFile(data.run),
+    { verb, [verb]: data, proof: await signCommand(places, verb, data) },
+    HOST_TIMEOUT_MS,
+  );
 }
 
-export async function hasValidSignature(places: Places, command: SignedCommand, data: RunCommand, proof: unknown): Promise<boolean> {
+export async function hasValidSignature(
+  places: Places,
+  command: SignedCommand,
+  data: RunCommand,
+  proof: unknown,
+): Promise<boolean> {
   const [expected, given] = [Buffer.from(await signCommand(places, command, data)), Buffer.from(String(proof))];
   return expected.length === given.length && timingSafeEqual(expected, given);
 }

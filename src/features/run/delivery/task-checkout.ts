@@ -125,7 +125,14 @@ function git(cwd: string, ...args: readonly string[]): Promise<string> {
 /** Runs git with the user's filters but without hooks, because the checkout contains unreviewed files that an agent wrote. */
 async function gitWith(variables: readonly string[], cwd: string, args: readonly string[]): Promise<string> {
   const envArguments = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
-  const { exitCode, stdout, stderr } = await asUser(cwd, ['env', ...envArguments, 'git', '-c', 'core.hooksPath=/dev/null', ...args]);
+  const { exitCode, stdout, stderr } = await asUser(cwd, [
+    'env',
+    ...envArguments,
+    'git',
+    '-c',
+    'core.hooksPath=/dev/null',
+    ...args,
+  ]);
   if (exitCode !== 0) throw failure('refused', `git ${args[0]} failed in ${cwd}`, '', [stderr.toString().trim()]);
   return stdout.toString().trim();
 }

@@ -91,7 +91,12 @@ class RunRebuilder {
       for (const { spec } of this.#view.tasks.filter(named)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
     if (kind === 'decision' && body.probe !== undefined) {
       const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
-      const done = { state: 'done', fence, endedAt: time, result: result === undefined ? null : trimProbeResult(result) } as const;
+      const done = {
+        state: 'done',
+        fence,
+        endedAt: time,
+        result: result === undefined ? null : trimProbeResult(result),
+      } as const;
       this.#probes.set(body.probe, { ...this.#probes.get(body.probe)!, ...done, tasks: tasks as readonly string[] });
     }
     const task = this.#tasks.get(body.task ?? '');

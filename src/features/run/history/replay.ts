@@ -9,7 +9,12 @@ import type { ReplayReport } from '../types.ts';
 import { runHostIdentity } from '../work-host.ts';
 
 /** Replays one session (`life`) of a run. */
-export function replayRunSession(repository: string, run: string, journaled: JournaledIncarnation, entries: readonly LedgerEntry[]): Replayed {
+export function replayRunSession(
+  repository: string,
+  run: string,
+  journaled: JournaledIncarnation,
+  entries: readonly LedgerEntry[],
+): Replayed {
   const { realm, host } = runHostIdentity(repository, run);
   return replay({ rooms: [() => new WorkActor()], seed: `${realm}/${host}`, host, life: journaled, entries });
 }
@@ -25,7 +30,8 @@ export async function replayRun(places: Places, repository: string, run: string)
     if (result.kind === 'refused') return refuseIncompleteJournal(run, 'replayed', result.gaps);
     if (result.kind === 'diverged') {
       const { divergence } = result;
-      if (!isOfEarlierVersion(logs.entries, journaled.incarnation)) return { ok: true, value: { ...sum, same: false, divergence } };
+      if (!isOfEarlierVersion(logs.entries, journaled.incarnation))
+        return { ok: true, value: { ...sum, same: false, divergence } };
       earlier ??= divergence; // later sessions can still be compared
       continue;
     }

@@ -105,7 +105,12 @@ export function outcomeId(incarnation: number, commit: number, key: string): str
  * Returns the refusal for a run whose data does not match its ledger. `action` is the refused action, such as "forked", and
  * `shownBy` the command that shows the details.
  */
-export function refuseLedgerMismatch(run: string, action: string, details: readonly string[], shownBy = 'verify'): Outcome<never> {
+export function refuseLedgerMismatch(
+  run: string,
+  action: string,
+  details: readonly string[],
+  shownBy = 'verify',
+): Outcome<never> {
   const what = `run ${run} cannot be ${action}: its stored data does not match its ledger`;
   return refuse('refused', what, details.slice(0, 10), `skein ${shownBy} ${run}`);
 }

@@ -45,7 +45,8 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
   const facts: RunFact[] = [];
   const formatMs = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`);
   for (const { check, durationMs: ms, cached } of run.baseline?.verdicts ?? []) {
-    if (!cached && ms > 0) facts.push({ about: `check ${check}`, ms, text: `the check ${check} takes ${formatMs(ms)}`, failure: '' });
+    if (!cached && ms > 0)
+      facts.push({ about: `check ${check}`, ms, text: `the check ${check} takes ${formatMs(ms)}`, failure: '' });
   }
   const agents = new Map<string, number[]>();
   const taskFacts = tasks.flatMap(({ spec, state, attempts }) => {
@@ -62,7 +63,9 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
     }
     const after =
       refusals === 0 ? 'without a rejection' : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
-    return [{ about: taskSubject(spec), ms, text: `${last.agent} finished "${spec.title}" ${after}, in ${formatMs(ms)}`, failure: '' }];
+    return [
+      { about: taskSubject(spec), ms, text: `${last.agent} finished "${spec.title}" ${after}, in ${formatMs(ms)}`, failure: '' },
+    ];
   });
   for (const [agent, all] of agents) {
     const ms = all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)]!;
@@ -88,7 +91,8 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
   try {
     const { facts, lastRun } = await rememberedFacts(repository);
     for (const each of facts) known.set(each.about, each);
-    for (const { view } of await finishedRuns(repository, lastRun)) for (const each of extractRunFacts(view)) known.set(each.about, each);
+    for (const { view } of await finishedRuns(repository, lastRun))
+      for (const each of extractRunFacts(view)) known.set(each.about, each);
   } catch {
     return { durations: {}, failures: new Map() }; // `skein memory` reports why the memory cannot be read
   }

@@ -157,12 +157,15 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
   if (view === null)
     return ledger.tasks + ledger.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
   const { run, tasks, probes } = view;
-  const found = [...describeDifferences('the run', { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits }, ledger.run)];
+  const found = [
+    ...describeDifferences('the run', { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits }, ledger.run),
+  ];
   const earlier: [string, Attempt][] = [];
   for (const [name, recorded] of recordedAttempts(tasks)) {
     const known = ledger.attempts.get(name);
     ledger.attempts.delete(name);
-    if (known !== undefined || ledger.inherited === null) found.push(...describeDifferences(name, recorded, { end: '', ...known }));
+    if (known !== undefined || ledger.inherited === null)
+      found.push(...describeDifferences(name, recorded, { end: '', ...known }));
     else if (recorded.end !== '') earlier.push([name, recorded]);
   }
   if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(earlier))
@@ -271,7 +274,8 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     if (kind === 'cost') {
       const cost = body as unknown as Cost;
       sums = sums && withCost(sums, cost);
-      if (cost.task !== undefined) updateAttempt(cost.task, cost.fence, { agent: cost.agent, cost: cost.cost ?? cost.declared ?? 0 });
+      if (cost.task !== undefined)
+        updateAttempt(cost.task, cost.fence, { agent: cost.agent, cost: cost.cost ?? cost.declared ?? 0 });
     } else if (kind === 'effect') {
       const { task, fence, agent, landed } = body as { task: string; fence: number; agent: string; landed: string };
       sums = sums && { ...sums, landed: sums.landed + 1 };

@@ -119,7 +119,10 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
 export async function recordStandaloneSpending(path: string, name: string, spent: number, open: number): Promise<void> {
   await updateBudgetState(path, (state) => {
     const at = Date.now();
-    return [{ ...withoutExpired(state, at), [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } }, undefined];
+    return [
+      { ...withoutExpired(state, at), [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } },
+      undefined,
+    ];
   });
 }
 

@@ -91,7 +91,8 @@ export async function prepare(
   const startDirectories = ({ name }: work.AgentSpec): string[] =>
     tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
   const absent =
-    (await missingProgramProblem(agents.value, programs, startDirectories)) ?? (await missingProgramProblem(reviewers.value, programs, () => ['']));
+    (await missingProgramProblem(agents.value, programs, startDirectories)) ??
+    (await missingProgramProblem(reviewers.value, programs, () => ['']));
   if (absent !== null && tasks.value.list.length > 0) return { ok: false, problem: absent };
   const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
   const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
@@ -153,7 +154,10 @@ export async function prepare(
   if (!plan.ok)
     return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
-  const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...withEarlierFailure(task, failures) }));
+  const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({
+    ...task,
+    ...withEarlierFailure(task, failures),
+  }));
   const setup = request.setup ?? detected.setup;
   const spec: Prepared['spec'] = {
     repository: opened.top,
@@ -182,7 +186,9 @@ export async function prepare(
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
-  const firstRoute = firstRoutes(spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] });
+  const firstRoute = firstRoutes(
+    spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] },
+  );
   const view: PlanView = {
     tasks: ordered.map((task, order) => ({
       id: task.id,
@@ -265,7 +271,10 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
  * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because it could not be
  * enforced.
  */
-function unknownCostProblem(agents: readonly work.AgentSpec[], { costMax, allowances = NO_ALLOWANCES }: RunRequest): Problem | null {
+function unknownCostProblem(
+  agents: readonly work.AgentSpec[],
+  { costMax, allowances = NO_ALLOWANCES }: RunRequest,
+): Problem | null {
   const costLimit = (agent: string): number | null =>
     costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
   const unpriced = agents.find(

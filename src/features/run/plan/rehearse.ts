@@ -99,12 +99,18 @@ export function rehearse(
   const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(CPU_BUDGET_MS / runMs)));
   const comparisonRuns = Math.max(1, Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / sizes.length)));
   const simulateRuns = (agentsMax: number, count: number): SimulatedRun[] =>
-    Array.from({ length: count }, (_, n) => simulateOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`));
+    Array.from({ length: count }, (_, n) =>
+      simulateOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`),
+    );
   const all = simulateRuns(limits.agentsMax, runs);
   // Use the same seeds for every agent count, so that only the count differs.
   const byAgents = sizes.map((agents) => ({
     agents,
-    makespanMs: spread((agents === limits.agentsMax ? all.slice(0, comparisonRuns) : simulateRuns(agents, comparisonRuns)).map(({ endedAt }) => endedAt)).p50,
+    makespanMs: spread(
+      (agents === limits.agentsMax ? all.slice(0, comparisonRuns) : simulateRuns(agents, comparisonRuns)).map(
+        ({ endedAt }) => endedAt,
+      ),
+    ).p50,
   }));
   let agentsThatPay = byAgents[0]!;
   for (const each of byAgents) if (each.makespanMs <= agentsThatPay.makespanMs * SPEEDUP_FRACTION) agentsThatPay = each;
@@ -175,7 +181,13 @@ const SIMULATED_AGENT: work.AgentSpec = {
   only: null,
 };
 
-function simulateOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model: RehearsalModel, seed: string): SimulatedRun {
+function simulateOnce(
+  prepared: Prepared,
+  limits: work.Limits,
+  gateMs: number,
+  model: RehearsalModel,
+  seed: string,
+): SimulatedRun {
   let scenario: RehearsalScenario | null = null;
   const spec: work.RunSpec = {
     ...prepared.spec,
@@ -199,7 +211,10 @@ function simulateOnce(prepared: Prepared, limits: work.Limits, gateMs: number, m
     limits: { ...limits, wallTime: TIME_MAX, costMax: null },
   };
   // `crashAtStep: 0` disables all fault injection.
-  simulate({ seed, crashAtStep: 0, storm: TIME_MAX }, (simulation) => (scenario = new RehearsalScenario(simulation, spec, gateMs, model)));
+  simulate(
+    { seed, crashAtStep: 0, storm: TIME_MAX },
+    (simulation) => (scenario = new RehearsalScenario(simulation, spec, gateMs, model)),
+  );
   return scenario!.result();
 }
 

@@ -55,8 +55,7 @@ export async function readTasks(
     }
     let parsed: ParsedTasks;
     if (Buffer.isBuffer(source)) parsed = await parseTaskFile(source, shown, otherIds, options);
-    else if (Array.isArray(source))
-      parsed = (await import('./core/task-file.ts')).parseFolder(source, otherIds, options);
+    else if (Array.isArray(source)) parsed = (await import('./core/task-file.ts')).parseFolder(source, otherIds, options);
     else parsed = { ok: false, problems: [source] };
     if (!parsed.ok) {
       const details = parsed.problems.map(
@@ -165,7 +164,8 @@ export async function parseTaskFile(
   if (bytes.length > BYTES_MAX)
     return parseFailure(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
   const decoded = decodeText(bytes);
-  if (decoded === null) return parseFailure('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
+  if (decoded === null)
+    return parseFailure('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
   const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-file.ts'), import('./task-csv.ts')]);
   const { text, encoding } = decoded;
   const parsed = parseTasks(text, fileName, readCsv, otherIds, options);

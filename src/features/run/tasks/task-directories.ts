@@ -21,7 +21,10 @@ export interface RunDirectories {
   readonly startedIn: string;
 }
 
-export async function resolveRunDirectories(request: Pick<RunRequest, 'cwd' | 'directory'>, top: string): Promise<Outcome<RunDirectories>> {
+export async function resolveRunDirectories(
+  request: Pick<RunRequest, 'cwd' | 'directory'>,
+  top: string,
+): Promise<Outcome<RunDirectories>> {
   const { cwd, directory } = request;
   if (directory === undefined) return { ok: true, value: { directory: '', startedIn: (await relativeToTop(top, cwd)) ?? '' } };
   const found = typeof directory === 'string' && directory !== '' ? await relativeToTop(top, resolve(cwd, directory)) : null;

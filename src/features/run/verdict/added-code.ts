@@ -59,7 +59,8 @@ export class AddedCode {
    */
   async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
-    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) return true;
+    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path)))))
+      return true;
     const added = wordsIn(this.#code.map(addedLines));
     const existing = wordsIn(this.#code.map(({ before }) => before));
     const missing = missingNames(output).filter((name) => added.has(name));

@@ -5,7 +5,16 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
-import { type Accepted, type ChangedFile, type Checks, checksStyle, type Examined, inspectsFiles, isSetAside, type Verdict } from '../checks/io/index.ts';
+import {
+  type Accepted,
+  type ChangedFile,
+  type Checks,
+  checksStyle,
+  type Examined,
+  inspectsFiles,
+  isSetAside,
+  type Verdict,
+} from '../checks/io/index.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { compileClaims } from './core/screening/claims.ts';
 import { mayBeCode } from './core/screening/ambiguous-files.ts';

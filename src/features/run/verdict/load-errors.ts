@@ -36,5 +36,7 @@ export function missingNames(output: string): string[] {
 /** Whether the output reports one of these source files, or its module, as missing. */
 export function reportsMissingFile(output: string, paths: readonly string[]): boolean {
   const modules = paths.map((path) => baseName(path.replace(/\/(?:index|__init__)\.\w+$/, '')).replace(/\.\w+$/, ''));
-  return truncatedLines(output).some((line) => MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)));
+  return truncatedLines(output).some(
+    (line) => MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)),
+  );
 }

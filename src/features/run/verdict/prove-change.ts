@@ -4,7 +4,14 @@
  * fails when the new functions are emptied (made to return at once).
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { type VerdictWithSpec, type Examined, inspectsFiles, isSetAside, testsInState, type Verdict } from '../checks/io/index.ts';
+import {
+  type VerdictWithSpec,
+  type Examined,
+  inspectsFiles,
+  isSetAside,
+  testsInState,
+  type Verdict,
+} from '../checks/io/index.ts';
 import { isLockFile, isManifest } from './core/screening/file-roles.ts';
 import { testCounts } from './core/landing-rule.ts';
 import { pairTests, testTitle } from './core/test-names.ts';

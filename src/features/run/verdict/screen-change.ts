@@ -51,7 +51,12 @@ export async function screenChange(
 }
 
 /** Reads the commit's test files, old and new, that mention the values that these new conditional branches compare against. */
-async function testsMentioning(branches: readonly Branch[], target: ScreeningTarget, commit: string, io: GitIo): Promise<Map<string, string>> {
+async function testsMentioning(
+  branches: readonly Branch[],
+  target: ScreeningTarget,
+  commit: string,
+  io: GitIo,
+): Promise<Map<string, string>> {
   if (branches.length === 0) return new Map();
   const { commonDir } = await repositoryAt(io, target.repository);
   const options = { cwd: commonDir, gitDir: commonDir, stdin: `${[...new Set(branches.flatMap(searchTerms))].join('\n')}\n` };

@@ -72,7 +72,10 @@ function classifyFile(path: string, use: CheckUse, named: ReadonlySet<string>): 
   if ((isManifest(path) || isLockFile(path)) && !isTestData(path)) return mixerForPath(path, false) ?? 'code';
   if (isTestFile(path) || (containsTests && isDocument(path))) return 'tests';
   if (definesCheck(path, use)) return 'settings';
-  return mixerForPath(path, containsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ?? 'code';
+  return (
+    mixerForPath(path, containsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ??
+    'code'
+  );
 }
 
 /**

@@ -97,7 +97,9 @@ function dependencyLayers(repository: string, found: RepositorySurvey, places: P
  * addresses.
  */
 function publicNpmSettings(hidden: readonly string[], store: string): Record<string, string> {
-  const userConfig = realPath(process.env.NPM_CONFIG_USERCONFIG ?? process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'));
+  const userConfig = realPath(
+    process.env.NPM_CONFIG_USERCONFIG ?? process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'),
+  );
   if (userConfig === null || !hidden.includes(userConfig)) return {};
   const text = withoutSecrets(readFileSync(userConfig, 'utf8'));
   const file = join(store, `npmrc-${createHash('sha256').update(text).digest('hex').slice(0, 16)}`);

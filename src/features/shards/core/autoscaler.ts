@@ -94,7 +94,13 @@ export class Autoscaler {
       if (now - since < fullMs) continue;
       const peer = this.#roster.get(address)!;
       const capability = busiestCapability(peer.view);
-      this.#start(peer, 'replica', capability === null ? peer.view.capabilities : [capability], `${peer.view.name} is overloaded`, turn);
+      this.#start(
+        peer,
+        'replica',
+        capability === null ? peer.view.capabilities : [capability],
+        `${peer.view.name} is overloaded`,
+        turn,
+      );
     }
     for (const [address, since] of this.#idle) {
       if (now - since < idleMs) continue;

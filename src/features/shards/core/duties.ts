@@ -116,7 +116,14 @@ export class Duties {
   }
 
   request(data: fleet.Requested, from: string, turn: Turn): void {
-    const { request_id: id, fence, need_type: capability = '', entity_id: entity = null, within_ms = DEFAULT_TIMEOUT_MS, work } = data;
+    const {
+      request_id: id,
+      fence,
+      need_type: capability = '',
+      entity_id: entity = null,
+      within_ms = DEFAULT_TIMEOUT_MS,
+      work,
+    } = data;
     const { urgency = 'medium' } = data;
     const held = this.#held.get(id);
     const denial = this.#checkAccess(data, held?.capability ?? capability, from, turn);
@@ -168,14 +175,23 @@ export class Duties {
     for (const { running } of this.#held.values()) if (running) free -= 1;
     if (free <= 0) return;
     const waiting = [...this.#held].filter(([, { running }]) => !running);
-    for (const [id, duty] of waiting.toSorted(([, a], [, b]) => URGENCY_ORDER.indexOf(a.urgency) - URGENCY_ORDER.indexOf(b.urgency))) {
+    for (const [id, duty] of waiting.toSorted(
+      ([, a], [, b]) => URGENCY_ORDER.indexOf(a.urgency) - URGENCY_ORDER.indexOf(b.urgency),
+    )) {
       if (free <= 0) return;
       free -= 1;
       const runs = duty.runs + 1;
       this.#put(id, { ...duty, runs, running: true }, turn);
       const { capability, input, entity, fence, until, from, correlation = null, caller = null } = duty;
       const payload: fleet.WorkCall = { capability, input, entity, fence, request: id, from, correlation, caller };
-      turn.out.perform(activityKey(id), { name: fleet.WORK_ACTIVITY, kind: 'once', payload, fence: runs, attempt: 1, deadline: until });
+      turn.out.perform(activityKey(id), {
+        name: fleet.WORK_ACTIVITY,
+        kind: 'once',
+        payload,
+        fence: runs,
+        attempt: 1,
+        deadline: until,
+      });
     }
   }
 
@@ -230,7 +246,13 @@ export class Duties {
   }
 
   #handBack(id: string, { from, fence, capability }: Duty, turn: Turn): void {
-    const data = { sender: shardActorAddress(this.#options.me), recipient: from, task_id: id, task: { need_type: capability }, fence };
+    const data = {
+      sender: shardActorAddress(this.#options.me),
+      recipient: from,
+      task_id: id,
+      task: { need_type: capability },
+      fence,
+    };
     turn.out.send({ contract: fleet.HandoffIntent, data, audience: from, subject: id });
     this.#remove(id, turn);
   }

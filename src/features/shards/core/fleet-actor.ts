@@ -435,7 +435,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         .filter(({ address, view }) => address !== this.#options.me && view.status === 'active' && view.paused !== 'halted')
         .toSorted((a, b) => b.heardAt - a.heardAt);
       // A halted shard keeps its requests, because a successor would carry them out despite the halt.
-      if (successor !== undefined && this.#mode !== 'halted') this.#needs.handOver(successor.address, shardActorAddress(this.#options.me), turn);
+      if (successor !== undefined && this.#mode !== 'halted')
+        this.#needs.handOver(successor.address, shardActorAddress(this.#options.me), turn);
     }
     this.#ended = true;
     turn.out.put(fleet.ENDED_TABLE, this.#options.name, turn.now);

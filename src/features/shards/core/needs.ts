@@ -121,7 +121,11 @@ export class Needs {
     const tried = [{ shard: this.#options.roster.shardName(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
     const request = { ...task, via: [...new Set([...(task.via ?? []), from])] };
-    this.#begin(id, { asked: request, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null }, turn);
+    this.#begin(
+      id,
+      { asked: request, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null },
+      turn,
+    );
   }
 
   /** Cancels a request on the program's behalf, and notifies the shard that holds it. */
@@ -237,7 +241,13 @@ export class Needs {
   }
 
   #begin(id: string, record: NeedRecord, turn: Turn): void {
-    const open: OpenNeed = { record, lease: { ...NO_LEASE, token: record.fence }, offers: null, spent: new Set(), denied: new Set() };
+    const open: OpenNeed = {
+      record,
+      lease: { ...NO_LEASE, token: record.fence },
+      offers: null,
+      spent: new Set(),
+      denied: new Set(),
+    };
     this.#open.set(id, open);
     this.#put(id, open, {}, turn);
     this.#callForOffers(id, open, turn);

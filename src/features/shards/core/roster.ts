@@ -107,7 +107,14 @@ export class Roster {
 
   /** Records whether a shard completed an assignment, for its reputation. */
   recordOutcome(assignment: string, address: string, succeeded: boolean, now: Millis): void {
-    this.#reputation.set(assignment, { rater: this.#me, author: address, claim: assignment, scope: '', holds: succeeded, at: now });
+    this.#reputation.set(assignment, {
+      rater: this.#me,
+      author: address,
+      claim: assignment,
+      scope: '',
+      holds: succeeded,
+      at: now,
+    });
   }
 
   /** Returns reputation scores in thousandths. A shard that is not listed in `of` has the score `unknown`. */

@@ -229,7 +229,7 @@ export class Archive {
   }
 
   /**
-   * Extracts a part to a new file below `directory`, which is durable after `flushDirectory`. After an `ArchiveError`, discard the file.
+   * Extracts a part to a new file below `directory`, which is durable after `flushTree`. After an `ArchiveError`, discard the file.
    */
   async extract(path: string, directory: string): Promise<void> {
     const target = join(directory, path);
@@ -305,8 +305,14 @@ function parseJsonOrNull(text: Buffer): { readonly parts?: unknown } | null {
 }
 
 /** Flushes everything below a directory to disk. Linux does it in one call; syncing 20,000 files one by one takes a minute. */
-export async function flushDirectory(directory: string): Promise<void> {
-  const execOptions = { cwd: '/', env: { PATH: process.env.PATH ?? '' }, timeoutMs: 600_000, keepBytes: 1000, outputBytesMax: 1000 };
+export async function flushTree(directory: string): Promise<void> {
+  const execOptions = {
+    cwd: '/',
+    env: { PATH: process.env.PATH ?? '' },
+    timeoutMs: 600_000,
+    keepBytes: 1000,
+    outputBytesMax: 1000,
+  };
   if (process.platform === 'linux' && (await direct(['sync', '-f', directory], execOptions)).exitCode === 0) return;
   for (const entry of await readdir(directory, { recursive: true, withFileTypes: true }))
     // oxlint-disable-next-line no-await-in-loop -- as many at once as the disk takes would be no faster

@@ -46,7 +46,10 @@ export interface SocketBusOptions {
 /** Closes the connection if the peer has owed an acknowledgement for too long. */
 export function closeIfStalled(connection: SocketLink, { unackedSince: owedSince }: Outgoing, now: Millis): void {
   if (owedSince === null || now - owedSince < STALLED_MS) return;
-  connection.closeWithError({ reason: 'timed-out', detail: `no acknowledgement from ${connection.peer} for ${now - owedSince} ms` });
+  connection.closeWithError({
+    reason: 'timed-out',
+    detail: `no acknowledgement from ${connection.peer} for ${now - owedSince} ms`,
+  });
 }
 
 export function isFromPool({ audience }: Envelope): boolean {

@@ -72,7 +72,11 @@ export interface ControlMessage {
 
 const NO_ID = '0'.repeat(32) as Id;
 
-export function controlEnvelope(fields: Partial<ControlMessage> & Pick<ControlMessage, 'do'>, now: Millis, priority: Priority = 0): Envelope {
+export function controlEnvelope(
+  fields: Partial<ControlMessage> & Pick<ControlMessage, 'do'>,
+  now: Millis,
+  priority: Priority = 0,
+): Envelope {
   const data = { address: '', other: '', counts: [], refusal: null, envelope: null, ...fields };
   const metadata = { id: NO_ID, source: 'host:link', time: now, subject: '', audience: 'host:link', priority };
   return makeEnvelope(LinkContract, data, metadata);

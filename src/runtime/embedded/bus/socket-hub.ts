@@ -141,7 +141,8 @@ export class SocketHub implements Bus, Membership {
     let spoke: Spoke | null = null;
     const acks = new AckScheduler((frames) => {
       // Frame numbers are per connection. On a newer connection, this number would acknowledge the wrong frames.
-      if (spoke?.link === connection) spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
+      if (spoke?.link === connection)
+        spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
       onMet: () => (spoke = this.#registerSpoke(connection)),
@@ -262,7 +263,8 @@ export class SocketHub implements Bus, Membership {
   #receive(spoke: Spoke, connection: SocketLink, envelope: Envelope): void {
     if (isMessage(envelope)) {
       const refusal = this.#trust.authorize(envelope, connection);
-      if (refusal !== null) return void spoke.outgoing.push(controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now()));
+      if (refusal !== null)
+        return void spoke.outgoing.push(controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now()));
       if (spoke.lastSource === envelope.source) return this.#bus.send(envelope);
       spoke.lastSource = envelope.source;
       if (this.#sources.size < SOURCES_MAX || this.#sources.has(envelope.source)) this.#sources.set(envelope.source, spoke);
@@ -318,7 +320,10 @@ export class SocketHub implements Bus, Membership {
       last = audience;
       if (!this.#bus.pressured(audience)) continue;
       const notified = this.#backpressure.get(audience) ?? new Set();
-      if (notified.has(spoke) || !spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience, counts: [1] }, this.#options.now())))
+      if (
+        notified.has(spoke) ||
+        !spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience, counts: [1] }, this.#options.now()))
+      )
         continue;
       if (this.#backpressure.size === 0) setTimeout(() => this.#releaseBackpressure(), PRESSURE_POLL_MS).unref();
       this.#backpressure.set(audience, notified.add(spoke));
@@ -330,7 +335,8 @@ export class SocketHub implements Bus, Membership {
     for (const [audience, notified] of this.#backpressure) {
       if (this.#bus.pressured(audience)) continue;
       for (const spoke of notified) {
-        if (spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience }, this.#options.now()))) notified.delete(spoke);
+        if (spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience }, this.#options.now())))
+          notified.delete(spoke);
       }
       if (notified.size === 0) this.#backpressure.delete(audience);
     }
@@ -368,7 +374,8 @@ export class SocketHub implements Bus, Membership {
     const { spoke, pull } = forward;
     const lane = envelope.priority;
     if (spoke.to[lane] !== address || forward.told !== pull) {
-      if (!spoke.outgoing.push(controlEnvelope({ do: 'to', address, counts: pull ? [1] : [] }, this.#options.now(), lane))) return false;
+      if (!spoke.outgoing.push(controlEnvelope({ do: 'to', address, counts: pull ? [1] : [] }, this.#options.now(), lane)))
+        return false;
       spoke.to[lane] = address;
       forward.told = pull;
     }

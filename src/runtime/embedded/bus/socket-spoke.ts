@@ -170,7 +170,9 @@ export class SocketSpoke implements Bus, Membership {
     const socket = this.#options.dial?.() ?? connect(path);
     const began = performance.now();
     this.#socket = socket;
-    const acks = new AckScheduler((frames) => this.#outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now())));
+    const acks = new AckScheduler((frames) =>
+      this.#outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now())),
+    );
     const connection = this.#trust.link(socket, host, {
       onMet: () => this.#onHandshake(connection),
       onRenewed: () => this.#outgoing.flushSoon(),

@@ -4,7 +4,14 @@
  * It also drops message properties that a local receiver's contract version does not know.
  */
 import { base64, fromBase64, fromHex } from '../../../core/kernel/index.ts';
-import { type Envelope, FrameAuthenticator, projectMessage, type Receive, type Refusal, SenderAuthenticator } from '../../../core/protocol/index.ts';
+import {
+  type Envelope,
+  FrameAuthenticator,
+  projectMessage,
+  type Receive,
+  type Refusal,
+  SenderAuthenticator,
+} from '../../../core/protocol/index.ts';
 import type { SocketBusOptions } from './socket-bus.ts';
 import { type Line, Outgoing } from './socket-frames.ts';
 import { type LinkOptions, SocketLink } from './socket-link.ts';
@@ -36,7 +43,12 @@ export class SocketTrust {
     this.#options = options;
     this.#relayed = relayed;
     this.#frameVerifier = new FrameAuthenticator({ ring, realm, host, since: options.now() });
-    this.#speakers = new SenderAuthenticator({ ring, host: `host:${realm}/${host}`, contract: (type) => contracts.get(type), signer });
+    this.#speakers = new SenderAuthenticator({
+      ring,
+      host: `host:${realm}/${host}`,
+      contract: (type) => contracts.get(type),
+      signer,
+    });
   }
 
   link(socket: Line, peer: string | null, on: Pick<LinkOptions, 'onMet' | 'onRenewed' | 'onFrame'>): SocketLink {

@@ -140,7 +140,9 @@ export async function followLeases({ readable, writable }: TwoWayStream, options
   try {
     for await (const line of lines) {
       idleTimer.refresh();
-      const message = parse(line, 'skein lease serve') as GrantMessage | { readonly protocol: string; readonly authority: HaltAuthority };
+      const message = parse(line, 'skein lease serve') as
+        | GrantMessage
+        | { readonly protocol: string; readonly authority: HaltAuthority };
       if ('protocol' in message) {
         if (message.protocol !== PROTOCOL) throw new Error(`the other end uses protocol ${message.protocol}, not ${PROTOCOL}`);
         send({ session, after: startFollowing(message.authority, register, operator), who });
@@ -185,7 +187,12 @@ function startFollowing(authority: HaltAuthority, register: HaltRegister, operat
 }
 
 /** Stores the relayed orders and verifies the grant. Throws if either is invalid. */
-function applyGrant({ word, orders, publicKey, signature }: GrantMessage, session: string, register: HaltRegister, operator: Operator): void {
+function applyGrant(
+  { word, orders, publicKey, signature }: GrantMessage,
+  session: string,
+  register: HaltRegister,
+  operator: Operator,
+): void {
   for (const relayed of orders) {
     if (relayed.order.epoch > register.read().followed!.epoch) appendFollowed(register, operator, { kind: 'relay', relayed });
   }

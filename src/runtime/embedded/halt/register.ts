@@ -94,7 +94,9 @@ export interface HaltAck {
   readonly detail: string;
 }
 
-export type HaltAppendResult = { readonly ok: true; readonly order: HaltOrder } | { readonly ok: false; readonly refusal: Refusal };
+export type HaltAppendResult =
+  | { readonly ok: true; readonly order: HaltOrder }
+  | { readonly ok: false; readonly refusal: Refusal };
 
 /** The record cannot be opened, read or written. No effect may start while that lasts. */
 export class HaltRecordError extends SkeinError {
@@ -151,7 +153,9 @@ export class HaltRegister {
         transaction(this.#database, () => this.#prepare(authority));
       }
       this.#version = this.#database.prepare('PRAGMA data_version');
-      this.#selectAfter = this.#database.prepare('SELECT epoch, value, signatures FROM halt_order WHERE epoch > ? ORDER BY epoch');
+      this.#selectAfter = this.#database.prepare(
+        'SELECT epoch, value, signatures FROM halt_order WHERE epoch > ? ORDER BY epoch',
+      );
     } catch (cause) {
       throw this.#error(cause);
     }
@@ -331,7 +335,8 @@ export class HaltRegister {
     for (const { epoch, value, signatures } of this.#selectAfter.iterate(this.#lastRowEpoch)) {
       this.#lastRowEpoch = Number(epoch);
       const why = admitRow(this.#log, String(value), String(signatures), this.#lastRowEpoch);
-      if (why !== null) this.#log.distrust(this.#lastRowEpoch, `row ${this.#lastRowEpoch} of ${this.#path} cannot be trusted: ${why}`, 0);
+      if (why !== null)
+        this.#log.distrust(this.#lastRowEpoch, `row ${this.#lastRowEpoch} of ${this.#path} cannot be trusted: ${why}`, 0);
     }
   }
 

@@ -141,7 +141,9 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
     const isPending = register === null && isHaltPending(path);
     isUnknown = isPending || performance.now() - readAt >= LEASE_LIFE;
     if (isUnknown && !wasUnknown)
-      callbacks.blind(isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`);
+      callbacks.blind(
+        isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`,
+      );
     if (wasUnknown && !isUnknown) callbacks.sees?.();
   };
 

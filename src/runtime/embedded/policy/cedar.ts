@@ -106,7 +106,8 @@ function create(cedar: typeof Cedar): CedarEngine {
       if (schema === undefined) return (request) => authorize(cedar, { preparsedPolicySetId: id }, request);
       const parsed = cedar.preparseSchema(id, schema as Cedar.Schema);
       if (parsed.type === 'failure') throw new Error(`the schema cannot be prepared: ${parsed.errors[0]?.message}`);
-      return (request) => authorize(cedar, { preparsedPolicySetId: id, preparsedSchemaName: id, validateRequest: false }, request);
+      return (request) =>
+        authorize(cedar, { preparsedPolicySetId: id, preparsedSchemaName: id, validateRequest: false }, request);
     },
   };
 }

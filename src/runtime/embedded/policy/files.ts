@@ -75,7 +75,8 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   const names = list(folder);
   if (names === null) return { ok: false, problems: [`directory ${folder} does not exist`] };
   if (names.length > FILES_MAX) problems.push(`${names.length} files, at most ${FILES_MAX}`);
-  const filesEndingIn = (end: string, from = names): readonly string[] => from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
+  const filesEndingIn = (end: string, from = names): readonly string[] =>
+    from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
   if (filesEndingIn('.cedar').length === 0) problems.push('no *.cedar file: write one');
   const [cedar, schema] = [combineFiles(filesEndingIn('.cedar'), text), combineFiles(filesEndingIn('.cedarschema'), text)];
   if (schema.text === '') problems.push('no *.cedarschema file: a schema is required to validate the policies');

@@ -21,7 +21,8 @@ export function readEntryRange(
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
     if (owner === undefined) return { length: 0, entries: [] };
-    const read = readStoreLayout(database, path) < 2 ? entriesIn(database, path) : new Segments(database, owner).entries(from, count);
+    const read =
+      readStoreLayout(database, path) < 2 ? entriesIn(database, path) : new Segments(database, owner).entries(from, count);
     return { length: owner.ledger_length, entries: read.filter(({ index }) => index >= from && index < from + count) };
   });
 }

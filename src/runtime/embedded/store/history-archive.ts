@@ -155,7 +155,11 @@ interface BlockMetadata {
   readonly keys: ReadonlySet<string>;
 }
 
-function addBlock(database: DatabaseSync, { kind, first, count, times, keys }: BlockMetadata, { data, bytes }: PackedBlock): void {
+function addBlock(
+  database: DatabaseSync,
+  { kind, first, count, times, keys }: BlockMetadata,
+  { data, bytes }: PackedBlock,
+): void {
   const [from, to] = times.first <= times.last ? [times.first, times.last] : [Date.now(), Date.now()];
   const { lastInsertRowid } = database
     .prepare('INSERT INTO archive VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?)')

@@ -58,7 +58,11 @@ export function digestedRow(
 }
 
 /** Returns the contents of the parts that are not erased, in order. `cipher` decrypts the values of the writes. */
-export function partContents(row: JournalRow, cipher?: StoreCipher | null, { inputs }: Inputs = parseInputs(row)): JournalPartContent[] {
+export function partContents(
+  row: JournalRow,
+  cipher?: StoreCipher | null,
+  { inputs }: Inputs = parseInputs(row),
+): JournalPartContent[] {
   const contents: JournalPartContent[] = [];
   for (const input of inputs) {
     const list = embeddedList(input);
@@ -73,7 +77,8 @@ export function partContents(row: JournalRow, cipher?: StoreCipher | null, { inp
 export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part[] {
   const parsed = parseInputs(row);
   const contents = partContents(row, cipher, parsed);
-  const saltAt = parsed.salts === undefined ? deriveSalts(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
+  const saltAt =
+    parsed.salts === undefined ? deriveSalts(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
   const parts = contents.map((content, i): Part => {
     const [salt, text] = [saltAt(i), serializeContent(content)];
     return { content, salt, text, leaf: hashPart(salt, text) };

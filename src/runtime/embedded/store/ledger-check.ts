@@ -235,7 +235,15 @@ function checkJournal(database: DatabaseSync, path: string): JournalCheck {
 }
 
 /** Checks one entry for internal consistency. Returns a description of the problem, or null. */
-export function findEntryDefect({ realm, host, header, body, bodyHash, leaf, misfit }: Omit<StoredEntry, 'chain'>): string | null {
+export function findEntryDefect({
+  realm,
+  host,
+  header,
+  body,
+  bodyHash,
+  leaf,
+  misfit,
+}: Omit<StoredEntry, 'chain'>): string | null {
   if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
   if (!equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
   if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
@@ -334,7 +342,8 @@ class CheckpointNotesCheck {
       const opened = this.#addCheckpoint(known.note, 'the checkpoint that the witness countersigned', null, keysBeside(path));
       const seen = opened?.witnesses[0];
       if (opened === null) return;
-      if (seen === undefined) this.#report(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
+      if (seen === undefined)
+        this.#report(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
       else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
       // The witness first saw it during this check.
@@ -343,7 +352,12 @@ class CheckpointNotesCheck {
     }
   }
 
-  #addCheckpoint(note: string, what: string, size: number | null, witnesses: readonly NoteKey[] = []): (OpenedNote & { ok: true }) | null {
+  #addCheckpoint(
+    note: string,
+    what: string,
+    size: number | null,
+    witnesses: readonly NoteKey[] = [],
+  ): (OpenedNote & { ok: true }) | null {
     const opened = openNote(note, [...this.#keys, ...witnesses], verifySignature, sha256);
     if (size !== null) this.#sizes.add(size);
     if (!opened.ok) return this.#reportCheckpoint(size, `${what}: ${opened.detail}`);
@@ -385,7 +399,9 @@ class ErasureCheck {
     const erased = this.#missing.filter((index) => this.#erasedBy.has(index));
     for (const index of this.#missing)
       if (!this.#erasedBy.has(index)) find(index, 'dropped', 'its body is missing, and no entry records an erasure');
-    const erasures = erased.slice(0, FINDINGS_MAX).map((index) => `entry ${index}: body erased by entry ${this.#erasedBy.get(index)}`);
+    const erasures = erased
+      .slice(0, FINDINGS_MAX)
+      .map((index) => `entry ${index}: body erased by entry ${this.#erasedBy.get(index)}`);
     return { erased: erased.length, erasures };
   }
 }

@@ -29,7 +29,9 @@ export function migrateLedger(
   log: { readonly every: number; readonly reached: (range: MerkleRange) => void },
 ): void {
   database.exec(ADDED_IN_2);
-  const end = database.prepare('SELECT realm, host, ledger_length, ledger_chain FROM host').get() as unknown as LedgerTail | undefined;
+  const end = database.prepare('SELECT realm, host, ledger_length, ledger_chain FROM host').get() as unknown as
+    | LedgerTail
+    | undefined;
   const owner = end ?? { realm: '', host: '' }; // never opened, so it has no entries either
   const range = new MerkleRange(sha256);
   const segment = new SegmentWriter(database, owner, { ...log, range });

@@ -222,7 +222,8 @@ export class Partition {
         onWrite: (write) => {
           records += 1;
           if (write.value === null) remove.run(realm, host, write.room, write.table, write.key);
-          else put.run(realm, host, write.room, write.table, write.key, write.version, encryptTextForStore(database, write.value));
+          else
+            put.run(realm, host, write.room, write.table, write.key, write.version, encryptTextForStore(database, write.value));
         },
         onEntries: (entries) => this.#append(entries),
         onJournal: (commit, full, window, writes) => {
@@ -316,7 +317,10 @@ export class Partition {
       this.#witness ??= new WitnessFile(witness.path);
       const nodes = ledgerNodes((index) => this.#segments.place(index)!);
       const prove = (before: number) => ({ before, path: consistencyPath(before, size, nodes, sha256) });
-      const response = this.#witness.countersignOffer({ name: witness.name, prove, ...this.#signedCheckpoint(size, this.#range.root()) }, Date.now());
+      const response = this.#witness.countersignOffer(
+        { name: witness.name, prove, ...this.#signedCheckpoint(size, this.#range.root()) },
+        Date.now(),
+      );
       if (!response.ok) return; // the witness keeps the evidence, and verification reports it
       const { checkpoint, forget } = this.#statements;
       this.#database.exec('BEGIN IMMEDIATE');

@@ -254,7 +254,11 @@ export class SealedStore implements Store {
 }
 
 /** Decrypts records, omitting those whose key was erased. */
-export function decryptSegmentRecords(records: readonly StoredWrite[], keys: SegmentKeys, resolveSegment: SegmentResolver): readonly StoredWrite[] {
+export function decryptSegmentRecords(
+  records: readonly StoredWrite[],
+  keys: SegmentKeys,
+  resolveSegment: SegmentResolver,
+): readonly StoredWrite[] {
   return records.flatMap((record) => {
     const { room, table, key, value } = record;
     if (!isSealed(value)) return [record];

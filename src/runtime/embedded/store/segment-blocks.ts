@@ -41,7 +41,14 @@ export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
 /** Reads the rows of a block. Throws `DamagedBlockError`. */
 export function readSegments(database: DatabaseSync, block: number): readonly SegmentRow[] {
   return readBlock(database, block).map(({ numbers: [first, count, pruned], cells }): SegmentRow => {
-    const [leaves = EMPTY_BYTES, nodes = EMPTY_BYTES, headers = EMPTY_BYTES, hashes = EMPTY_BYTES, ends = EMPTY_BYTES, bodies = EMPTY_BYTES] = cells;
+    const [
+      leaves = EMPTY_BYTES,
+      nodes = EMPTY_BYTES,
+      headers = EMPTY_BYTES,
+      hashes = EMPTY_BYTES,
+      ends = EMPTY_BYTES,
+      bodies = EMPTY_BYTES,
+    ] = cells;
     if (pruned === 0) return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
     if (!Number.isSafeInteger(first) || first < 0 || leaves.length !== count * LEDGER_HASH_BYTES)
       throw new DamagedBlockError(block, 'a pruned row has the wrong size');

@@ -161,7 +161,18 @@ export class SegmentWriter {
     const nodes = this.#range.appendAll(leaves, LEDGER_HASH_BYTES, sha256Each);
     const { realm, host } = this.#owner;
     const ends = this.#ends.subarray(0, count * END_BYTES);
-    this.#insert.run(realm, host, first, count, leaves, nodes, headers, bodyHashes, ends, encryptForStore(this.#database, bodies));
+    this.#insert.run(
+      realm,
+      host,
+      first,
+      count,
+      leaves,
+      nodes,
+      headers,
+      bodyHashes,
+      ends,
+      encryptForStore(this.#database, bodies),
+    );
     this.#erased.clear();
     this.#count = 0;
     if (this.#range.size % this.#every === 0) this.#reached(this.#range);
@@ -257,7 +268,16 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
 }
 
 /** Checks the sizes of a row's columns, because no hash would cover bytes that belong to no entry. Returns the defect or null. */
-function findRowDefect({ first, count, leaves, nodes, headers, body_hashes: bodyHashes, ends, bodies }: SegmentRow): string | null {
+function findRowDefect({
+  first,
+  count,
+  leaves,
+  nodes,
+  headers,
+  body_hashes: bodyHashes,
+  ends,
+  bodies,
+}: SegmentRow): string | null {
   if (count < 1 || count > SEGMENT_ENTRIES_MAX) return `its row has ${count} entries, expected 1 to ${SEGMENT_ENTRIES_MAX}`;
   const [end] = readBodyEnd(ends, count - 1);
   const fits =
@@ -337,7 +357,9 @@ export class Segments {
     this.#selectRow = database.prepare(`SELECT * FROM segment ${where}`);
     this.#selectHashes = database.prepare(`SELECT first, count, leaves, nodes FROM segment ${where}`);
     this.#selectRowsAfter = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first');
-    this.#updateBodies = database.prepare('UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?');
+    this.#updateBodies = database.prepare(
+      'UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?',
+    );
   }
 
   /** Returns the number of entries in the ledger. */
@@ -386,7 +408,9 @@ export class Segments {
     const left = new Set(indexes);
     const erased = (row: SegmentRow): SegmentRow => {
       if (row.pruned) return row;
-      const entries = Array.from(segmentEntries(row, this.#owner), (one) => (left.delete(one.index) ? { ...one, body: null } : one));
+      const entries = Array.from(segmentEntries(row, this.#owner), (one) =>
+        left.delete(one.index) ? { ...one, body: null } : one,
+      );
       const { ends, bodies } = toSegmentRow(entries);
       return { ...row, ends, bodies };
     };

@@ -88,7 +88,8 @@ function dropPrivileges({ kind, tools }: Backend, init: string): string {
   return `${secondNamespace} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
 }
 
-const bind = (from: string, to: string, how = 'rbind'): string => `${escapeMountPath(from)} ${escapeMountPath(to)} none ${how} 0 0`;
+const bind = (from: string, to: string, how = 'rbind'): string =>
+  `${escapeMountPath(from)} ${escapeMountPath(to)} none ${how} 0 0`;
 
 /** Returns a read-only remount entry. It repeats the known flags, because a user namespace may not clear them. */
 function readOnly(path: string, flags: string): string {

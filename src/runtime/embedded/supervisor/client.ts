@@ -153,7 +153,11 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       case 'ended': {
         const execution = pending.get(message.id);
         pending.delete(message.id);
-        execution?.resolve({ ...message.ending, stdout: Buffer.concat(execution.stdout), stderr: Buffer.concat(execution.stderr) });
+        execution?.resolve({
+          ...message.ending,
+          stdout: Buffer.concat(execution.stdout),
+          stderr: Buffer.concat(execution.stderr),
+        });
         return;
       }
       case 'halted':
@@ -359,7 +363,9 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
         await gone;
       }
       for (const execution of pending.values())
-        execution.resolve(failure(execution.started ? 'cancelled' : 'not-started', 'the process supervisor was closed', execution));
+        execution.resolve(
+          failure(execution.started ? 'cancelled' : 'not-started', 'the process supervisor was closed', execution),
+        );
       pending.clear();
     },
   };

@@ -323,22 +323,29 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   };
 
   /** Spawns the program, held until `release` is called. Rejects if no process can be created. */
-  const spawnHeld = async (argv: readonly string[], env: Readonly<{ [name: string]: string }>): Promise<Omit<HeldProcess, 'reuse'>> => {
+  const spawnHeld = async (
+    argv: readonly string[],
+    env: Readonly<{ [name: string]: string }>,
+  ): Promise<Omit<HeldProcess, 'reuse'>> => {
     const pipes = request.plumbing === true ? null : await outputPipes(context.pipes);
     output = pipes?.map((pipe) => pipe.reader) ?? [];
     let child: ChildProcess;
     try {
-      child = spawn('/bin/sh', ['-c', markCommand(context.execution) + (ran ? WAIT_FOR_RELEASE : WAIT_FOR_RELEASE_IN_SANDBOX), 'skein-held', ...argv], {
-        cwd: request.cwd,
-        env,
-        detached: true, // a new session, with no terminal and its own process group
-        stdio: [
-          request.stdin === undefined ? 'ignore' : 'pipe',
-          pipes?.[0].writer ?? 'pipe',
-          pipes?.[1].writer ?? 'pipe',
-          'pipe',
-        ],
-      });
+      child = spawn(
+        '/bin/sh',
+        ['-c', markCommand(context.execution) + (ran ? WAIT_FOR_RELEASE : WAIT_FOR_RELEASE_IN_SANDBOX), 'skein-held', ...argv],
+        {
+          cwd: request.cwd,
+          env,
+          detached: true, // a new session, with no terminal and its own process group
+          stdio: [
+            request.stdin === undefined ? 'ignore' : 'pipe',
+            pipes?.[0].writer ?? 'pipe',
+            pipes?.[1].writer ?? 'pipe',
+            'pipe',
+          ],
+        },
+      );
     } finally {
       closeWriters(pipes);
     }

@@ -251,7 +251,12 @@ control.listen(settings.socket, () => {
   inode = readInode(settings.socket);
   // Read the halt record before reporting ready, so that nothing starts under an existing halt.
   if (settings.halt !== undefined)
-    watch = watchHalts(settings.halt, { halt: haltByRecord, left: stillRunning, over: ({ id }) => partialHalts.delete(id), blind: haltOnUnreadableRecord });
+    watch = watchHalts(settings.halt, {
+      halt: haltByRecord,
+      left: stillRunning,
+      over: ({ id }) => partialHalts.delete(id),
+      blind: haltOnUnreadableRecord,
+    });
   sendToHost({ verb: 'ready', cleaned: record.cleaned });
 });
 

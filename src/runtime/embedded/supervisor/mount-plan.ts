@@ -37,7 +37,12 @@ const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
  * Builds the plan. At the same path, `extra` overrides `sandbox`, unless it only passes the real path through. Without `layers`
  * (overlay support), overlays become read-only mounts.
  */
-export function mountPlan(sandbox: Sandbox, extra: readonly RequestedMount[], mounts: readonly Mount[], layers: boolean): PlannedMount[] {
+export function mountPlan(
+  sandbox: Sandbox,
+  extra: readonly RequestedMount[],
+  mounts: readonly Mount[],
+  layers: boolean,
+): PlannedMount[] {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const writable = sandbox.writable.map((path) => realpathSync.native(path));
   const home = existing(sandbox.home === undefined ? [] : [sandbox.home]).filter(

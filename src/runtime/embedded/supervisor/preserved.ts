@@ -50,7 +50,9 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     }
     for (const [path, names] of guarded) views.push(new StateView(path, join(viewRoot, String(views.length)), names));
     mounts.push(...views.map(({ real, view }): RequestedMount => ({ kind: 'writable', path: real, source: view })));
-    mounts.push(...views.flatMap((view) => view.populate()).map((path): RequestedMount => ({ kind: 'writable', path, source: path })));
+    mounts.push(
+      ...views.flatMap((view) => view.populate()).map((path): RequestedMount => ({ kind: 'writable', path, source: path })),
+    );
     recordCopies(
       viewRoot,
       views.flatMap((view) => view.logins),

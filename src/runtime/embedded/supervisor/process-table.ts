@@ -178,7 +178,9 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
   const killed = new Set<number>();
   for (let pass = 0; pass < PASSES_MAX; pass += 1) {
     // oxlint-disable-next-line no-await-in-loop -- each pass looks for what the one before it missed
-    const alive = (await findMarkedProcesses(marks, new Map(), true)).filter(({ pid, isZombie }) => !isZombie && pid !== process.pid);
+    const alive = (await findMarkedProcesses(marks, new Map(), true)).filter(
+      ({ pid, isZombie }) => !isZombie && pid !== process.pid,
+    );
     if (alive.length === 0) break;
     const before = killed.size;
     for (const { pid } of alive) {

@@ -77,7 +77,9 @@ function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): Sand
   const services = isLinux ? listeningSockets().filter(isExposed) : [];
   const shown = [...existing(sandbox.readable), ...sockets, ...writable];
   const hidden = [...secrets, ...services].filter((path) => !writable.includes(path));
-  const unrequested = defaults.filter((path) => !within(path, '/dev') && !isOwn(path) && !writable.some((own) => within(own, path)));
+  const unrequested = defaults.filter(
+    (path) => !within(path, '/dev') && !isOwn(path) && !writable.some((own) => within(own, path)),
+  );
   const config = {
     network: {
       ...(sandbox.network ? {} : { allowedDomains: [] }),

@@ -233,7 +233,11 @@ async function probeBackends(): Promise<ProbeResult> {
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     // oxlint-disable-next-line no-await-in-loop -- the first that holds is taken
     const failure = await tryBackend(backend, 'full');
-    const limitations = [backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK, backend.layers ? '' : NO_LAYERS, ignored];
+    const limitations = [
+      backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK,
+      backend.layers ? '' : NO_LAYERS,
+      ignored,
+    ];
     if (failure === '') return { mode: 'full', why: limitations.filter((text) => text !== '').join('; '), backend };
     const name = backend.kind === 'bwrap' ? 'bwrap' : 'unshare';
     if (!backend.layers) failures.push(failure.startsWith(`${name}: `) ? failure : `${name}: ${failure}`);

@@ -125,7 +125,8 @@ export class StateView {
           if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
         } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#targets.get(name) ?? real, view);
         // A database is saved together with its log, and never over one that another program has created meanwhile.
-        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null) copyOrLink(view, real);
+        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null)
+          copyOrLink(view, real);
       }),
     );
     release();
@@ -151,7 +152,8 @@ export class StateView {
   /** Merges a login file. Returns false if the file is not a login, or the user has removed it. */
   #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
     const contents = { real: readLoginEntries(paths.real), view: readLoginEntries(paths.view) };
-    if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view))) return false;
+    if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view)))
+      return false;
     // Unparsable content means that a program is still rewriting the file in place.
     if (contents.real === null || (contents.view === null && versions.view !== null)) return true;
     const login = this.#logins.get(name) ?? new LoginMerge();

@@ -67,7 +67,13 @@ export class Callers {
   /** The number of scheduled or unfinished operations. */
   #busy = 0;
 
-  constructor(simulation: Simulation, options: FleetOptions, network: SimNetwork, hosts: readonly string[], report: ReportViolation) {
+  constructor(
+    simulation: Simulation,
+    options: FleetOptions,
+    network: SimNetwork,
+    hosts: readonly string[],
+    report: ReportViolation,
+  ) {
     this.#simulation = simulation;
     this.#options = options;
     this.#hosts = hosts;
@@ -111,7 +117,13 @@ export class Callers {
   }
 
   retry(task: string): void {
-    this.#sendReliably(0, Retry, { task }, this.#hosts[taskHostIndex(task, this.#hosts.length)]!, `${task}/retry/${this.#ids.next()}`);
+    this.#sendReliably(
+      0,
+      Retry,
+      { task },
+      this.#hosts[taskHostIndex(task, this.#hosts.length)]!,
+      `${task}/retry/${this.#ids.next()}`,
+    );
   }
 
   /** Checks the final cell values and the linearizability of the registers against the replies that the clients received. */

@@ -52,7 +52,11 @@ export interface ResultAck {
   readonly fence: number;
 }
 /** The dispatcher has durably recorded the result, so the worker pool may forget the lease. */
-export const ResultAcknowledged: Contract<ResultAck> = defineContract('spine.event.heard.v1', Type.Object({ task: Text, fence: Count }), EPHEMERAL);
+export const ResultAcknowledged: Contract<ResultAck> = defineContract(
+  'spine.event.heard.v1',
+  Type.Object({ task: Text, fence: Count }),
+  EPHEMERAL,
+);
 
 export interface Payment {
   readonly task: string;

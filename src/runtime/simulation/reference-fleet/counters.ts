@@ -8,7 +8,18 @@
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { Add, Answered, Change, type RegisterOperation, Pay, type Payment, type Progress, Read, Step, Stepped } from './contracts.ts';
+import {
+  Add,
+  Answered,
+  Change,
+  type RegisterOperation,
+  Pay,
+  type Payment,
+  type Progress,
+  Read,
+  Step,
+  Stepped,
+} from './contracts.ts';
 import type { FleetShape } from './dispatcher.ts';
 
 const STREAM = 'stream';

@@ -9,7 +9,18 @@ import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { fullJitter } from '../../../core/structures/index.ts';
-import { type HeartbeatData, type Finish, Finished, Granted, ResultAcknowledged, Heartbeat, Pay, Retry, Submit, type Task } from './contracts.ts';
+import {
+  type HeartbeatData,
+  type Finish,
+  Finished,
+  Granted,
+  ResultAcknowledged,
+  Heartbeat,
+  Pay,
+  Retry,
+  Submit,
+  type Task,
+} from './contracts.ts';
 
 export interface TaskRecord extends Task {
   readonly state: 'ready' | 'leased' | 'done' | 'dead';
@@ -129,7 +140,13 @@ export class Dispatcher implements Actor {
       else if (status === 'denied') this.#put({ ...task, state: 'dead', reason: 'denied' }, out);
       else this.#failed(task, 'its activity failed', context, out);
     }
-    out.send({ contract: ResultAcknowledged, data: { task: id, fence }, audience: this.#shape.hosts[crew]!, subject: id, ttl: 5000 });
+    out.send({
+      contract: ResultAcknowledged,
+      data: { task: id, fence },
+      audience: this.#shape.hosts[crew]!,
+      subject: id,
+      ttl: 5000,
+    });
   }
 
   /** Sends the payment in the commit that finishes the task. Only the message's idempotency key prevents a double payment. */

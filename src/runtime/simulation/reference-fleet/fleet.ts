@@ -130,7 +130,9 @@ export class FleetWorld implements Scenario {
     this.#admits = injection.admits?.(admits) ?? admits;
     this.#oscillators = options.clocks.map(({ offset, ppm }) => new Oscillator(timeline, offset, ppm));
     this.callers = new Callers(simulation, options, this.#network, this.#addresses, this.#report);
-    const table = new Map<string, SimActivity>([[APPLY, { orphan: true, run: (payload, context) => this.#work(payload, context) }]]);
+    const table = new Map<string, SimActivity>([
+      [APPLY, { orphan: true, run: (payload, context) => this.#work(payload, context) }],
+    ]);
     this.#authority = new FleetAuthority(simulation, options, names, this.#report);
     const { gate, halts } = this.#authority;
     this.#payments = new Payments(names.length);
@@ -185,7 +187,8 @@ export class FleetWorld implements Scenario {
       const known = this.#tasks.get(task);
       if (acknowledged.has(task) && this.#onDisk(task) === null)
         this.#report('acknowledged', `${task} is not stored on any host`);
-      else if (acknowledged.has(task) && !this.#isFinished(known)) this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
+      else if (acknowledged.has(task) && !this.#isFinished(known))
+        this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
     }
     const views = this.#actors.map(({ counters }) => counters.query());
     for (const [key, times] of added) {
@@ -239,7 +242,12 @@ export class FleetWorld implements Scenario {
     });
     this.#actors[me] = make();
     const watched = (actor: Actor): Actor => {
-      const inner = watchActor(injection.room?.(actor, me) ?? actor, () => this.#oscillators[me]!.now(), this.#effectChecker(me), this.#report);
+      const inner = watchActor(
+        injection.room?.(actor, me) ?? actor,
+        () => this.#oscillators[me]!.now(),
+        this.#effectChecker(me),
+        this.#report,
+      );
       return injection.around?.(inner, me) ?? inner;
     };
     // A host recreates all its actors on each load, in this order.
@@ -254,7 +262,10 @@ export class FleetWorld implements Scenario {
     ];
   }
 
-  *#work({ task, cell, fence }: ApplyPayload, { random }: SimActivityContext): Generator<ActivityStep, Outcome<ApplyResult>, void> {
+  *#work(
+    { task, cell, fence }: ApplyPayload,
+    { random }: SimActivityContext,
+  ): Generator<ActivityStep, Outcome<ApplyResult>, void> {
     yield { at: 'begun', wait: 20 + random.below(this.#options.workMax) };
     const done = this.#change(task, cell, fence);
     yield { at: 'applied', wait: 1 + random.below(50) };

@@ -38,7 +38,9 @@ export function messageLines({ approvals, unreadable }: NonNullable<Review['mess
         `  ${clean(reason)}`,
         ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
         ...(isTruncated
-          ? [`  ${text.length - PREVIEW_CHARS_MAX} more characters: ${['skein review', id, ...locationArguments(flags)].join(' ')}`]
+          ? [
+              `  ${text.length - PREVIEW_CHARS_MAX} more characters: ${['skein review', id, ...locationArguments(flags)].join(' ')}`,
+            ]
           : []),
         `  ${approve}`,
         `  ${reject}`,

@@ -59,7 +59,10 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
     const clusterOnlySetting = (flag ?? list) !== undefined ? `--${flag ?? list}` : (findClusterOnlyVariable(surface) ?? set);
     const { keySource } = readSecurityOptions(surface) ?? {};
     if (clusterOnlySetting === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
-    return usage(`${clusterOnlySetting} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
+    return usage(
+      `${clusterOnlySetting} is for a cluster, and requires --store`,
+      'pass --store postgres://..., or set SKEIN_STORE',
+    );
   }
   const node = flags.text('node') ?? variable(surface, 'SKEIN_NODE');
   const [seconds, partitions] = [flags.number('lease-seconds'), flags.number('partitions')];

@@ -24,7 +24,9 @@ export async function backupCommand(flags: Parsed, surface: Surface): Promise<Re
   const target = { reach: 'database', subject: null } as const;
   const write = (file: string): Promise<BackupReport> =>
     operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, file })).finally(() => steps.end());
-  const written = isObjectUrl(name) ? { ...(await uploadViaFile(name, write)), file: name } : await write(resolve(surface.cwd, name));
+  const written = isObjectUrl(name)
+    ? { ...(await uploadViaFile(name, write)), file: name }
+    : await write(resolve(surface.cwd, name));
   // `left` lists what could not be included. A ledger is `sound` if it passes verification.
   const { file, bytes: size, sha256, ledgers, refs, keys, left } = written;
   const unverified = ledgers.filter(({ sound }) => !sound);

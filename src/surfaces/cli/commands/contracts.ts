@@ -42,7 +42,11 @@ export async function contractsCommand(flags: Parsed, surface: Surface): Promise
     return 0;
   }
   if (action === 'asyncapi') {
-    const document = buildAsyncApi(registry, { title: 'Skein', version: surface.versions.skein, aliases: system.contractAliases });
+    const document = buildAsyncApi(registry, {
+      title: 'Skein',
+      version: surface.versions.skein,
+      aliases: system.contractAliases,
+    });
     surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
     return 0;
   }

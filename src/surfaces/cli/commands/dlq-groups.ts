@@ -115,7 +115,11 @@ function planLines({ letters, effects }: LetterPlan, action: Action): string[] {
 function countLines({ settled, gone }: SettledLetters): string[] {
   const counts = Array.from(Map.groupBy(settled, ({ host, done }) => `${host} ${done}`).values(), (group) => {
     const { host, done } = group[0]!;
-    const outcomeTexts = { noted: `will be retried when ${describeNextStart(host)}`, 'handed-in': 'resubmitted', dropped: 'dropped' };
+    const outcomeTexts = {
+      noted: `will be retried when ${describeNextStart(host)}`,
+      'handed-in': 'resubmitted',
+      dropped: 'dropped',
+    };
     return `${letterOwnerName(host)}: ${plural(group.length, 'dead letter')} ${outcomeTexts[done]}`;
   });
   return gone.length === 0 ? counts : [...counts, `${gone.length} had been resumed by a caller, retried or dropped meanwhile`];

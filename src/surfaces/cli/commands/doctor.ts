@@ -40,7 +40,8 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
     return report([...findings, nodeVersion(surface)], null, json, surface);
   }
   const clusterOnlyFlag = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
-  if (clusterOnlyFlag !== undefined) throw failure('usage', `--${clusterOnlyFlag} is for a cluster`, 'pass --store postgres://..., without --local');
+  if (clusterOnlyFlag !== undefined)
+    throw failure('usage', `--${clusterOnlyFlag} is for a cluster`, 'pass --store postgres://..., without --local');
   if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);

@@ -221,14 +221,21 @@ function alignRight(rows: readonly (readonly Cell[])[], from: number, to: number
   return rows.map((row) => row.map((cell, i) => (i >= from && i < to ? { ...cell, text: cell.text.padStart(width(i)) } : cell)));
 }
 
-function statisticsRow(name: string, agents: readonly AgentStatus[], dead: number, time: Pick<AgentStatus, 'p95' | 'slo'>): Cell[] {
+function statisticsRow(
+  name: string,
+  agents: readonly AgentStatus[],
+  dead: number,
+  time: Pick<AgentStatus, 'p95' | 'slo'>,
+): Cell[] {
   const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
   const target = time.slo === null ? '' : ` (target ${formatDuration(time.slo)})`;
   return [
     { text: clean(name), tone: 'strong' },
     { text: formatCount(sum(agents, 'done')) },
     {
-      text: formatCount(sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval')),
+      text: formatCount(
+        sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval'),
+      ),
       tone: 'dim',
     },
     { text: formatCount(failed), tone: 'dim' },

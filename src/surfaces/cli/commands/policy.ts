@@ -47,7 +47,8 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
   // `check` and `test` need no state. Recorded decisions stay on the node that made them, so the subcommands that read them use
   // the local state directory.
   const isLocal =
-    ['check', 'test', 'shadow'].includes(subcommand) || (subcommand === 'explain' && /^(?:effect|message)\//.test(argument ?? ''));
+    ['check', 'test', 'shadow'].includes(subcommand) ||
+    (subcommand === 'explain' && /^(?:effect|message)\//.test(argument ?? ''));
   const create = ['check', 'test', 'activate'].includes(subcommand);
   try {
     return await operate(
@@ -58,7 +59,10 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
         const { home } = deployment;
         const clusterProject = home !== null && isHomeNamed(flags, surface) ? dirname(home) : findProjectRoot(surface.cwd);
         const project = deployment.kind === 'directory' ? (await deployment.runs()).repository : clusterProject;
-        const folder = resolve(surface.cwd, subcommand === 'explain' || argument === undefined ? join(project, 'policy') : argument);
+        const folder = resolve(
+          surface.cwd,
+          subcommand === 'explain' || argument === undefined ? join(project, 'policy') : argument,
+        );
         return deployment.withPolicy((stored) => run({ ...stored, folder, json, flags, surface }, subcommand, argument), create);
       },
     );
@@ -142,7 +146,10 @@ async function shadow({ files, folder, json, flags, surface }: PolicyContext): P
   return 0;
 }
 
-async function activateOrRollBack({ files, share, folder, json, flags, surface }: PolicyContext, subcommand: string): Promise<ExitCode> {
+async function activateOrRollBack(
+  { files, share, folder, json, flags, surface }: PolicyContext,
+  subcommand: string,
+): Promise<ExitCode> {
   const { activatePolicy, loadPolicy, rollbackPolicy } = await platform();
   const key = flags.text('key');
   if (key === null) {
@@ -189,7 +196,11 @@ async function activateOrRollBack({ files, share, folder, json, flags, surface }
   return active ? 0 : 3;
 }
 
-async function grantOrAccept(context: PolicyContext, subcommand: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
+async function grantOrAccept(
+  context: PolicyContext,
+  subcommand: 'grant' | 'accept',
+  file: string | undefined,
+): Promise<ExitCode> {
   const { files, flags, json, surface } = context;
   const { acceptCapability, grantCapability, activeReviewers } = await platform();
   const usageError = (what: string): Error => failure('usage', what, 'skein policy --help');

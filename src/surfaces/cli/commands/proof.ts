@@ -21,7 +21,13 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
   const sender = flags.text('sender');
   const answer = readExpectedAnswer(flags);
   const period = unwrap(readPeriod(flags, surface.now(), 'skein help proof'));
-  if (id === undefined) return checkProof((await readFileOrObject(surface, file))!, await readFileOrObject(surface, flags.text('keys')), sender, answer);
+  if (id === undefined)
+    return checkProof(
+      (await readFileOrObject(surface, file))!,
+      await readFileOrObject(surface, flags.text('keys')),
+      sender,
+      answer,
+    );
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id, period),
   ).catch((error: unknown) => {

@@ -11,7 +11,8 @@ import { sampleInputs } from '../fleet/sample-inputs.ts';
 
 const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
 const SHOWN_MAX = 5;
-const NONDETERMINISM_HINT = 'every run starts empty, so a clock, a random number or an outside call makes runs differ, also inside a step';
+const NONDETERMINISM_HINT =
+  'every run starts empty, so a clock, a random number or an outside call makes runs differ, also inside a step';
 const HELP = 'skein help simulate';
 
 export async function simulateUserFleet(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -36,7 +37,9 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   }
   const source = inputFile === null ? `--messages ${numbers.messages}` : `--input ${shellWord(inputFile)}`;
   const reproductionCommand = (seed: number): string => `skein simulate ${shellWord(file)} ${source} --seed ${seed} --seeds 1`;
-  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.name, ...result }, () => describe(result, reproductionCommand));
+  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.name, ...result }, () =>
+    describe(result, reproductionCommand),
+  );
   return result.failures.length === 0 && result.expected.deadLetters.length === 0 ? 0 : 1;
 }
 
@@ -61,6 +64,8 @@ function describe(
     `without faults: ${plural(inputs, 'input')} gave ${counts.join(', ')}${waiting === 0 ? '' : `, and ${waiting} still waiting`}`,
     ...listed(deadLetters),
     `with faults (${faults}): ${first === undefined ? 'the same results every time' : `${plural(failures.length, 'seed')} ended differently`}`,
-    ...(first === undefined ? [] : [...listed(first.differences), NONDETERMINISM_HINT, `next: ${reproductionCommand(first.seed)}`]),
+    ...(first === undefined
+      ? []
+      : [...listed(first.differences), NONDETERMINISM_HINT, `next: ${reproductionCommand(first.seed)}`]),
   ];
 }

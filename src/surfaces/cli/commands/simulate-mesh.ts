@@ -15,7 +15,8 @@ const NOTE = 'These figures come from a model of latency and failures in virtual
 export async function simulateMeshCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const inapplicable = INAPPLICABLE_FLAGS.find((name) => flags.text(name) !== null || flags.on(name));
-  if (inapplicable !== undefined) throw failure('usage', `--${inapplicable} does not apply to skein simulate mesh`, 'skein help simulate');
+  if (inapplicable !== undefined)
+    throw failure('usage', `--${inapplicable} does not apply to skein simulate mesh`, 'skein help simulate');
   const number = (name: keyof typeof DEFAULTS): number => flags.number(name) ?? DEFAULTS[name];
   const [seed, protocol, warmUp] = [flags.text('seed') ?? '1', flags.on('protocol'), number('warm-up')];
   const total = warmUp + number('operations');

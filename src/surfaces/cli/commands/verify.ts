@@ -19,7 +19,10 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
-    const [against, keys] = [await readFileOrObject(surface, flags.text('against')), await readFileOrObject(surface, flags.text('keys'))];
+    const [against, keys] = [
+      await readFileOrObject(surface, flags.text('against')),
+      await readFileOrObject(surface, flags.text('keys')),
+    ];
     const verified = await deployment.verify({ ledger, all, against, keys });
     if (flags.on('checkpoint')) return printCheckpoint(verified, flags, surface);
     const text: Reply['text'] = (style) => {

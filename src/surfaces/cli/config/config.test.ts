@@ -158,7 +158,13 @@ describe('what is in force', () => {
 
   test('--check replaces the checks of the file; --pass-env takes names only', () => {
     const flags = flagsOf('--check', 'make test', '--pass-env', 'TOKEN');
-    const request = buildRunRequest('/r', flags, { SKEIN_PASS_ENV: 'TOKEN,OTHER' }, { checks: ['npm test'] }, settings([], {}, {}));
+    const request = buildRunRequest(
+      '/r',
+      flags,
+      { SKEIN_PASS_ENV: 'TOKEN,OTHER' },
+      { checks: ['npm test'] },
+      settings([], {}, {}),
+    );
     expect(request).toMatchObject({
       value: { checks: [{ command: 'make test', source: '--check' }], passEnv: ['TOKEN', 'OTHER'] },
     });

@@ -1,2 +1,8 @@
 /** Re-exports the functions that combine flags, environment variables and `skein.yaml` into the settings of a run. */
-export { definedAgents, parseReadAs, buildRunRequest, type Settings, resolveSettings } from '../../../features/run/config/request.ts';
+export {
+  definedAgents,
+  parseReadAs,
+  buildRunRequest,
+  type Settings,
+  resolveSettings,
+} from '../../../features/run/config/request.ts';

@@ -113,7 +113,12 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
       );
     case 'approval': {
       const { id, type, reason, correlation } = event.request;
-      return line('warn', `${contractShortName(type)} needs approval (${reason}): skein approve ${id}`, { id, type, reason, correlation });
+      return line('warn', `${contractShortName(type)} needs approval (${reason}): skein approve ${id}`, {
+        id,
+        type,
+        reason,
+        correlation,
+      });
     }
     case 'breaker-opened':
       return line(

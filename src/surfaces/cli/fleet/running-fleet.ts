@@ -72,7 +72,10 @@ export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
   try {
     return { ok: true, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
-    return usage(`the data cannot be sent: ${errorMessage(error)}`, `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`);
+    return usage(
+      `the data cannot be sent: ${errorMessage(error)}`,
+      `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`,
+    );
   }
 }
 

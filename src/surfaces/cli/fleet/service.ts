@@ -56,7 +56,11 @@ export async function runFleets(
   const stopListening = surface.onSignal(stop);
   // By default Node would end the process, and with it every agent, for one handler's missing `await`.
   const onRejection = (error: unknown): void =>
-    log({ kind: 'unhandled-rejection', detail: errorMessage(error), stack: error instanceof Error ? (error.stack ?? null) : null });
+    log({
+      kind: 'unhandled-rejection',
+      detail: errorMessage(error),
+      stack: error instanceof Error ? (error.stack ?? null) : null,
+    });
   process.on('unhandledRejection', onRejection);
   const run = async (supervisor: Supervisor, i: number): Promise<ExitCode> => {
     const started = await supervisor.start(fleets[i]!.definition, {

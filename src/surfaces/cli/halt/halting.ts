@@ -136,7 +136,8 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
   }
   for (const { who, host, acknowledged, stopped, left, detail } of answers) {
     const response = acknowledged ? `acknowledged${detail === '' ? '' : `, ${detail}`}` : style.paint('alarm', detail);
-    const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(programLabel).join(', ')}`;
+    const names =
+      stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(programLabel).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
     lines.push(`  ${clean(displayName(host ?? participantName(who)))}  ${response}${acknowledged ? names : ''}${more}`);
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);

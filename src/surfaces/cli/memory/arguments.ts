@@ -55,7 +55,9 @@ const SUBCOMMANDS_BY_FLAG: Readonly<Record<string, readonly string[]>> = {
 
 /** The subcommand-specific flags that are on the command line. */
 export function givenFlags(flags: Parsed): string[] {
-  return Object.keys(SUBCOMMANDS_BY_FLAG).filter((name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0);
+  return Object.keys(SUBCOMMANDS_BY_FLAG).filter(
+    (name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0,
+  );
 }
 
 export function checkArguments(given: string, words: readonly string[], flags: Parsed): Outcome<null> {

@@ -15,7 +15,12 @@ const COMPARISON_TEXTS = {
   forged: 'invalid checkpoint: it is for another scope, or its signature does not match',
 } as const;
 
-export async function checkpoint(options: MemoryOptions, [given]: readonly string[], flags: Parsed, print: PrintResult): Promise<ExitCode> {
+export async function checkpoint(
+  options: MemoryOptions,
+  [given]: readonly string[],
+  flags: Parsed,
+  print: PrintResult,
+): Promise<ExitCode> {
   const { compareWithCheckpoint, memoryCheckpoint, personAgent } = await import('../../../features/memory/index.ts');
   const scope = flags.text('scope') ?? personAgent().replace(/^agent:[^/]+/, 'agent');
   const noSuchScope = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;

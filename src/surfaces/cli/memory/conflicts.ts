@@ -69,7 +69,11 @@ export async function resolveConflict(
   const text = flags.text('text');
   // Several unquoted words form the corrected text, unless the first is a choice, after which nothing may follow.
   const extra =
-    text === null ? (/^\d+$/.test(rest[0] ?? '') || parseNamedChoice(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
+    text === null
+      ? /^\d+$/.test(rest[0] ?? '') || parseNamedChoice(rest[0] ?? '') !== undefined
+        ? rest[1]
+        : undefined
+      : rest[0];
   if (extra !== undefined)
     return usage(
       `unexpected argument "${extra}" for skein memory resolve`,
@@ -126,7 +130,12 @@ export async function resolveWithCommand(
   command: string,
 ): Promise<boolean> {
   const input = JSON.stringify(conflict);
-  const result = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' });
+  const result = spawnSync('/bin/sh', ['-c', command], {
+    input,
+    encoding: 'utf8',
+    timeout: COMMAND_TIMEOUT_MS,
+    killSignal: 'SIGKILL',
+  });
   const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);
   // oxlint-disable-next-line typescript/no-unnecessary-type-assertion -- `Error` has no `code`
   if ((result.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')

@@ -40,7 +40,8 @@ export async function encrypt(
   for (const role of ['member', 'relay'] as const) {
     for (const cardText of flags.all(role)) {
       const read = readCard(cardText);
-      if (read === null) return usage(`"${cardText.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
+      if (read === null)
+        return usage(`"${cardText.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
       invited.push([read, role]);
     }
   }

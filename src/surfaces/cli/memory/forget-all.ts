@@ -11,11 +11,17 @@ import { openError, type Target } from './targets.ts';
 /**
  * Deletes nothing if one of the memories is open. With `includesRuns`, it also marks earlier runs so that they are not learned again.
  */
-export async function forgetAll(home: string, targets: readonly Target[], includesRuns: boolean, print: PrintResult): Promise<ExitCode> {
+export async function forgetAll(
+  home: string,
+  targets: readonly Target[],
+  includesRuns: boolean,
+  print: PrintResult,
+): Promise<ExitCode> {
   const open = targets.find(({ stored }) => stored !== null && stored.pid !== null);
   if (open !== undefined) throw openError(open, 'forget --all');
   for (const { options } of targets) forgetMemory(options);
-  if (includesRuns && basename(home) === '.skein') await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
+  if (includesRuns && basename(home) === '.skein')
+    await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
   const hosts = targets.flatMap(({ options }) => options.host ?? []);
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
   const runs = hosts.length < targets.length ? runsThatUsed(home, null) : [];

@@ -61,7 +61,10 @@ export async function forget(
 export async function forgetUser(targets: readonly Target[], user: string, print: PrintResult): Promise<Outcome<ExitCode>> {
   const outcomes = await Promise.all(
     targets.map((target) =>
-      tryWithMemory<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forgetUser(user, 'forgotten by a person') })),
+      tryWithMemory<Erasure>(target, async (opened) => ({
+        ok: true,
+        value: await opened.forgetUser(user, 'forgotten by a person'),
+      })),
     ),
   );
   const failed = outcomes.find((outcome) => !outcome.ok);

@@ -10,7 +10,12 @@ import { notErasedLine } from './forget.ts';
 import { DAY_MS, done } from './outcomes.ts';
 
 /** Copies of the erased memories are kept, because a consolidated memory must outlive the archived ones that it replaced. */
-export async function gc(opened: MemoryAccess, _words: readonly string[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
+export async function gc(
+  opened: MemoryAccess,
+  _words: readonly string[],
+  flags: Parsed,
+  print: PrintResult,
+): Promise<Outcome<ExitCode>> {
   const days = Number(flags.text('days') ?? 90);
   if (!(days >= 0)) return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
   const old = await opened.archivedBefore(Math.max(0, Date.now() - days * DAY_MS));

@@ -24,7 +24,12 @@ const HOST_NAME = /^\w[\w.-]{0,31}$/;
 const EXAMPLE = 'skein memory group paxos --member CARD --member CARD --member CARD';
 
 /** Every listed memory of this state directory joins the group. A memory that is listed by host name is created if necessary. */
-export async function group(home: string, [word]: readonly string[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
+export async function group(
+  home: string,
+  [word]: readonly string[],
+  flags: Parsed,
+  print: PrintResult,
+): Promise<Outcome<ExitCode>> {
   const protocol = PROTOCOLS.find((each) => each === word);
   if (protocol === undefined)
     return usage(

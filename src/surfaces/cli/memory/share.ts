@@ -9,7 +9,12 @@ import type { PrintResult } from './output.ts';
 import { beside, clean, symbol } from '../../shared/terminal.ts';
 import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, refused } from './outcomes.ts';
 
-export async function share(opened: MemoryAccess, words: readonly string[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
+export async function share(
+  opened: MemoryAccess,
+  words: readonly string[],
+  flags: Parsed,
+  print: PrintResult,
+): Promise<Outcome<ExitCode>> {
   const [scope, other] = [await findScope(opened, flags.text('scope')), flags.text('with')];
   const id = words[0];
   if (id === undefined || (scope === null) === (other === null)) {

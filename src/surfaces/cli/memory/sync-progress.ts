@@ -8,7 +8,10 @@ const LOG_MS = 2000;
 const ERASE_LINE = '\r\u001B[K';
 
 /** On a terminal one line is redrawn, and `end` removes it. Elsewhere a new line is written every few seconds. */
-export function syncProgressDisplay(surface: Surface): { readonly show: (progress: SyncProgress) => void; readonly end: () => void } {
+export function syncProgressDisplay(surface: Surface): {
+  readonly show: (progress: SyncProgress) => void;
+  readonly end: () => void;
+} {
   const { stderr } = surface;
   let due = surface.now() + FIRST_MS;
   let isDrawn = false;

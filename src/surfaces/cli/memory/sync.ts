@@ -59,7 +59,8 @@ export async function sync(
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = resolvedCount;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
-    if (hook !== null) for (const each of await opened.conflicts()) if (await resolveWithCommand(opened, each, hook)) resolvedCount += 1;
+    if (hook !== null)
+      for (const each of await opened.conflicts()) if (await resolveWithCommand(opened, each, hook)) resolvedCount += 1;
     return resolvedCount > before;
   };
   const progress = syncProgressDisplay(surface);

@@ -39,6 +39,7 @@ export function gatherOptions(flags: Parsed): GatherOptions {
 }
 
 /** Adds the options that `act` and `gather` share, and omits every option whose flag is not given. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the command table has validated the values
 function callOptions<T>(flags: Parsed, own: Readonly<Record<string, unknown>>): T {
   const [labels, members] = [flags.values<Pair>('label'), flags.all('member')];
   const options = {

@@ -69,7 +69,9 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
     ]);
   lines.push(...table(style, rows, [2, 3]));
   if (last !== null && underWay.length === 0)
-    lines.push(style.paint('dim', clip(style, `  last: ${formatLastOperation(last)}, ${formatDuration(now - last.at)} ago`, style.width)));
+    lines.push(
+      style.paint('dim', clip(style, `  last: ${formatLastOperation(last)}, ${formatDuration(now - last.at)} ago`, style.width)),
+    );
   const { rootLagP99Ms, hosts, memoryBytes } = figures;
   const late = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
   const machine = `  ${plural(hosts.length, 'host')}, event loop lag ${formatDuration(late)} (p99), ${Math.round(memoryBytes / 1e6)} MB`;

@@ -16,7 +16,14 @@ const NAMED_MAX = 8; // task ids to list; the rest are counted
 const SIDES_ACROSS = 4; // more columns than this do not fit beside a task
 
 /** The outcomes of an attempt whose agent exited normally and submitted a change. */
-const SUBMITTED_OUTCOMES: ReadonlySet<Attempt['outcome']> = new Set(['landed', 'outscored', 'candidate', 'refused', 'conflict', 'held']);
+const SUBMITTED_OUTCOMES: ReadonlySet<Attempt['outcome']> = new Set([
+  'landed',
+  'outscored',
+  'candidate',
+  'refused',
+  'conflict',
+  'held',
+]);
 
 export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   const inB = new Map(b.tasks.map((task) => [task.id, task]));
@@ -105,7 +112,8 @@ function computeFigures(tasks: readonly Task[], isCounted: (attempt: Attempt) =>
 }
 
 function sum(all: readonly Figures[]): Figures {
-  const total = (key: Exclude<keyof Figures, 'cost' | 'isEstimate'>): number => all.reduce((subtotal, each) => subtotal + each[key], 0);
+  const total = (key: Exclude<keyof Figures, 'cost' | 'isEstimate'>): number =>
+    all.reduce((subtotal, each) => subtotal + each[key], 0);
   const costs = all.map((each) => each.cost);
   return {
     ...estimateFlag(all),
@@ -152,7 +160,17 @@ export function compareText(comparison: Comparison, style: Style): string[] {
     lines.push(...wrap(style, style.paint('alarm', `not directly comparable: ${clean(difference)}`), 0));
   const hasOutscored = totals.some((each) => each.outscored > 0);
   const dim = (text: string): Cell => ({ text, tone: 'dim' });
-  const head = ['', 'landed', 'rejected', 'attempts', 'submitted', 'verified', hasOutscored ? 'outscored' : '', 'time', 'cost'].map(dim);
+  const head = [
+    '',
+    'landed',
+    'rejected',
+    'attempts',
+    'submitted',
+    'verified',
+    hasOutscored ? 'outscored' : '',
+    'time',
+    'cost',
+  ].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
     const { landed, refused, attempts, saidDone, verified, outscored, workMs, cost } = totals[i]!;
     const verifiedTone: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';

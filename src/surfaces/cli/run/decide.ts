@@ -121,7 +121,8 @@ function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
 function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {
   const id = style.paint('strong', clean(task.id));
   if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
-  if (task.state === 'landed') return [`${id} landed as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
+  if (task.state === 'landed')
+    return [`${id} landed as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
   if (task.state === 'held')
     return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
   if (task.state === 'queued') return [`${id} was approved, but the run stopped before it landed`];

@@ -34,7 +34,9 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
     if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);
   };
   const options = { from: flags.text('from')!, out: flags.text('out') ?? 'tasks.md', force: flags.on('force') };
-  const draft = unwrap(await fleet.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => stopListening?.()));
+  const draft = unwrap(
+    await fleet.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => stopListening?.()),
+  );
   const exit = draft.problem === null ? 0 : EXIT[draft.problem.kind];
   const agent = flags.all('agent').map((name) => ` --agent ${shellWord(name)}`).join(''); // prettier-ignore
   emit(surface, json, { schema: 'skein.plan-draft.v1', ok: exit === 0, exit, ...draft }, (style) =>

@@ -44,7 +44,9 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
 /** Merges the agents' steps into `events`, each after the start of its attempt and before any other event about it. */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
   const attemptKey = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
-  const after = new Map(events.flatMap((event) => (event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [])));
+  const after = new Map(
+    events.flatMap((event) => (event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [])),
+  );
   const first: EventBody[] = [];
   for (const step of steps) (after.get(attemptKey(step)) ?? first).push({ type: 'agent', ...step });
   return first.concat(
@@ -71,7 +73,11 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
     events.push({ type: 'phase', phase: name, reason, landed, spent, ...mark, unknownAttempts: unknownCosts });
   };
   if ((previous?.baseline ?? null) === null && current.baseline !== null)
-    events.push({ type: 'baseline', verdicts: current.baseline.verdicts.map(verdictDocument), unstable: [...current.baseline.unstable] });
+    events.push({
+      type: 'baseline',
+      verdicts: current.baseline.verdicts.map(verdictDocument),
+      unstable: [...current.baseline.unstable],
+    });
   if (!ended) pushPhaseEvent();
 
   for (const { rule, severity, state, detail, runbook } of newAlerts(previous, current))

@@ -20,7 +20,8 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   addHeading('plan', `on ${spec.base.slice(0, 9)}; nothing was started`);
   if (plan.tasks.length === 0) {
     const searches = spec.probes.map((probe) => clean(probe.says));
-    const words = searches.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${searches.join('; ')}`;
+    const words =
+      searches.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${searches.join('; ')}`;
     lines.push(...wrap(style, `no tasks: a run would ${words}`, 2));
   }
   const rows = plan.tasks

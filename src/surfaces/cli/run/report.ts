@@ -269,7 +269,9 @@ function suggestedPart({ tasks, agentsFound }: RunSummary, style: Style): string
 }
 
 function openPart(summary: RunSummary, style: Style): string[] {
-  const unfinished = summary.tasks.filter((task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isSuggestion(task));
+  const unfinished = summary.tasks.filter(
+    (task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isSuggestion(task),
+  );
   if (unfinished.length === 0) return [];
   const rows = unfinished.map((task): Cell[] => [
     task.state === 'blocked'
@@ -350,12 +352,14 @@ function repositoryOverview(summary: RunSummary, style: Style): string[] {
     lines.push(...wrap(style, 'Tests run serially, because concurrent runs gave different results.', 2));
   const baselineNotes = summary.baseline?.notes ?? [];
   for (const note of baselineNotes.slice(0, NOTES_SHOWN)) lines.push(...wrap(style, clean(note), 2));
-  if (baselineNotes.length > NOTES_SHOWN) lines.push(style.paint('dim', `  and ${baselineNotes.length - NOTES_SHOWN} more notes: --json`));
+  if (baselineNotes.length > NOTES_SHOWN)
+    lines.push(style.paint('dim', `  and ${baselineNotes.length - NOTES_SHOWN} more notes: --json`));
 
   lines.push(...findingsPart(summary, style));
   const failing = verdicts.filter((verdict) => verdict.status === 'red' || verdict.status === 'timed-out');
   lines.push('', sectionTitle(style, 'agents', summary.agentsFound.length === 0 ? 'none on PATH' : 'found on PATH, not started'));
-  const taskFlag = failing.length === 0 ? `-m 'what to do'` : `-m 'make "${clean(failing[0]!.check).replaceAll(/['"]/g, '')}" pass'`;
+  const taskFlag =
+    failing.length === 0 ? `-m 'what to do'` : `-m 'make "${clean(failing[0]!.check).replaceAll(/['"]/g, '')}" pass'`;
   for (const agent of summary.agentsFound) {
     lines.push(`  ${agent.name}`);
     lines.push(`      skein run ${taskFlag} --agent ${agent.name}`);

@@ -28,7 +28,8 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const usageError = (what: string): Error => failure('usage', what, 'skein help shards');
-  if (!Object.hasOwn(ACTIONS, action)) throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  if (!Object.hasOwn(ACTIONS, action))
+    throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
   for (const [other, names] of Object.entries(ACTIONS)) {
     const stray = names.find((name) => other !== action && (flags.on(name) || flags.text(name) !== null));
     if (stray !== undefined) throw usageError(`--${stray} applies only to skein shards ${other}`);
@@ -37,7 +38,9 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   if (extra !== undefined) throw usageError(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
   if (action !== 'status' && words.length === 0)
-    throw usageError(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
+    throw usageError(
+      `skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`,
+    );
   const cluster = action === 'status' ? clusterSettings(flags, surface) : {};
   const create = action === 'spawn' || cluster.store !== undefined;
   const home = unwrap(resolveHome(flags, surface, { create }));

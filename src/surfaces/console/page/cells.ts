@@ -63,7 +63,8 @@ export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerC
         if (cell === NO_AGENT) continue;
         counts[cell & 7]! += 1;
         const x = left + (cluster % clustersAcross) * (PER_ROW * CELL + CLUSTER_GAP) + (place % PER_ROW) * CELL;
-        const y = top + Math.floor(cluster / clustersAcross) * (rowsPerCluster * CELL + CLUSTER_GAP) + Math.floor(place / PER_ROW) * CELL;
+        const y =
+          top + Math.floor(cluster / clustersAcross) * (rowsPerCluster * CELL + CLUSTER_GAP) + Math.floor(place / PER_ROW) * CELL;
         drawCell(pixels, width, x, y, cell);
       }
     boxes.push({ left, top, width: sectorWidth, height: sectorHeight, counts });

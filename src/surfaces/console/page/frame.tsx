@@ -79,8 +79,8 @@ export function Frame({ areas }: Props): View {
         {lostAt !== null && (
           <div class="notice tone-busy row lost" role="alert">
             <span>
-              <b>Disconnected since {formatClockTime(lostAt)}.</b> The server has stopped or is unreachable, so this page may be out of
-              date. Reconnecting…
+              <b>Disconnected since {formatClockTime(lostAt)}.</b> The server has stopped or is unreachable, so this page may be
+              out of date. Reconnecting…
             </span>
             <button type="button" class="button" onClick={reconnect}>
               Retry now

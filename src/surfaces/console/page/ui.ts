@@ -1,23 +1,33 @@
 /** Re-exports the components, hooks and helpers that the console's views use, so that a view needs only one import. */
 export { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 export { formatDuration } from '../../../core/kernel/duration.ts';
-export { ApiError, call, type Problem, toProblem } from './api.ts';
+export { call, type Problem, toProblem } from './api.ts';
 export type { Area, ViewProps } from './area.ts';
-export { Action, type ActionProps, useAction } from './components/action.tsx';
+export { Action, useAction } from './components/action.tsx';
 export { Dialog, toast } from './components/dialog.tsx';
 export { Search, Select } from './components/filters.tsx';
 export { Graph, type GraphEdge, type GraphNode } from './components/graph.tsx';
 export { HoldButton } from './components/hold.tsx';
 export { Icon } from './components/icons.tsx';
-export { Badge, Facts, Notice, PageHeader, Panel, Split, type Stat, Stats, type Tab, Tabs } from './components/layout.tsx';
+export { Badge, Facts, Notice, PageHeader, Panel, Split, type Stat, Stats, Tabs } from './components/layout.tsx';
 export { ExternalLink, Markdown } from './components/markdown.tsx';
 export { Empty, Failure, Load } from './components/states.tsx';
 export { type Column, Pager, Table } from './components/table.tsx';
 export { type Bar, type Lane, Timeline } from './components/timeline.tsx';
 export { Clipped, Code, Json, Time } from './components/values.tsx';
-export { formatClockTime, type Content, formatDollars, percent, plural, type Tone, type View, escapeInvisible, formatInteger } from './format.ts';
+export {
+  formatClockTime,
+  type Content,
+  formatDollars,
+  percent,
+  plural,
+  type Tone,
+  type View,
+  escapeInvisible,
+  formatInteger,
+} from './format.ts';
 export { useShortcut } from './keyboard.ts';
-export { type Page, type Paged, type Resource, useData, useLive, usePaged } from './resources.ts';
+export { type Page, type Paged, useData, useLive, usePaged } from './resources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';
-export { type Role, useMissingRoleReason, useSession } from './session.ts';
+export { useMissingRoleReason, useSession } from './session.ts';
 export { type Endpoint, endpoint, get, post, type Schema } from './routes.ts';

@@ -35,7 +35,9 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
   });
 
   function install(app: Hono<HttpEnv>, admit: (http: Http) => Person): void {
-    app.get('/auth/passkeys', (http) => http.json({ items: registeredPasskeys(admit(http)).map(({ createdAt }) => ({ createdAt })) }));
+    app.get('/auth/passkeys', (http) =>
+      http.json({ items: registeredPasskeys(admit(http)).map(({ createdAt }) => ({ createdAt })) }),
+    );
     // The code goes to the server's log, so a stolen session is not enough to register a passkey.
     app.post('/auth/passkeys/code', (http) => {
       const { name } = admit(http);

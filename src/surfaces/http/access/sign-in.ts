@@ -27,7 +27,9 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
   // CSRF protection: a browser also sends the cookie with requests from other ports and hosts of the site. So a request that
   // changes something may use it only if it comes from the console's origin.
   const sessionId = (request: IncomingMessage): string =>
-    request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin ? readCookie(request, SESSION) : '';
+    request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin
+      ? readCookie(request, SESSION)
+      : '';
 
   async function begin(http: Http): Promise<Response> {
     const attempt = newToken();

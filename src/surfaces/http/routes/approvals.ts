@@ -131,7 +131,11 @@ async function findWaiting(context: ApiContext, idParam: string, status: 404 | 4
 
 function toApproval({ flow, record }: Waiting, withAllData: boolean): Approval {
   const stored = record.message.data;
-  const { data, agents, requestedAt, ...request } = toApprovalRequest(flow.name, record, withAllData ? flow.load(stored) : stored);
+  const { data, agents, requestedAt, ...request } = toApprovalRequest(
+    flow.name,
+    record,
+    withAllData ? flow.load(stored) : stored,
+  );
   return {
     ...request,
     agents: [...agents],

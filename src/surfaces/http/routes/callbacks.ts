@@ -46,7 +46,8 @@ export const CALLBACK_ROUTES: readonly Route[] = [
 async function readData(http: Http): Promise<unknown> {
   const text = await readBody(http, BODY_BYTES_MAX);
   if (text === '') return {};
-  const isJson = /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parseJsonOrNull(text) !== null);
+  const isJson =
+    /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parseJsonOrNull(text) !== null);
   return isJson ? parseJson(text) : text;
 }
 

@@ -116,7 +116,9 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     response: Sent,
     statuses: [202],
     async handle({ context, person, params, body, signal }) {
-      const message = buildContinuationMessage(await findFleetTask(context, params), { reply: { text: formatReply(body), by: person.name } });
+      const message = buildContinuationMessage(await findFleetTask(context, params), {
+        reply: { text: formatReply(body), by: person.name },
+      });
       const key = body.id === undefined ? undefined : `reply ${params.task} ${body.id}`;
       return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name, key }, signal)).id };
     },

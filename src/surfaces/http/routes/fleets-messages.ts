@@ -73,7 +73,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     query: Type.Object({ event: EventId, field: Type.Optional(Type.Enum(['value', 'input'], { default: 'value' })) }),
     response: Value,
     async handle({ context, params, query }) {
-      const { history, encrypted } = await readTimeline(await context.deployments.forFleet(params.fleet), params.fleet, params.id);
+      const { history, encrypted } = await readTimeline(
+        await context.deployments.forFleet(params.fleet),
+        params.fleet,
+        params.id,
+      );
       const value = history.events.find(({ id }) => id === query.event)?.[query.field ?? 'value'];
       if (value == null) throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
       return loadValue(value, encrypted);

@@ -64,7 +64,8 @@ export const FLEET_ROUTES: readonly Route[] = [
     live: 1000,
     params: Type.Object({ fleet: Type.String() }),
     response: FleetDetail,
-    handle: async ({ context, params }) => describeFleet(await requireFleet(await context.deployments.forFleet(params.fleet), params.fleet)),
+    handle: async ({ context, params }) =>
+      describeFleet(await requireFleet(await context.deployments.forFleet(params.fleet), params.fleet)),
   }),
   route({
     id: 'getFleetSeries',

@@ -121,7 +121,11 @@ async function readConflicts(context: ApiContext, stored: StoredMemory): Promise
   return Object.assign(known, { version, conflicts }).conflicts;
 }
 
-async function withStoredMemory<T>({ home }: ApiContext, stored: StoredMemory, use: (opened: MemoryAccess) => Promise<T>): Promise<T> {
+async function withStoredMemory<T>(
+  { home }: ApiContext,
+  stored: StoredMemory,
+  use: (opened: MemoryAccess) => Promise<T>,
+): Promise<T> {
   const { withMemory } = await import('../../../features/memory/index.ts');
   const { host, realm } = stored;
   return withMemory({ options: { home, realm, ...(host === null ? {} : { host }) }, stored }, use);

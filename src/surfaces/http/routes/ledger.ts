@@ -89,7 +89,11 @@ export const LEDGER_ROUTES: readonly Route[] = [
       const entry = stored === undefined ? null : readEntry(source.name, stored);
       if (entry === null) throw notFound(`entry ${index} of ${source.name} was pruned, or is damaged: verification tells which`);
       const proof = await source.prove(index);
-      return { ...toEntryRow(entry, summarizeEntry(entry)), body: parseEntryBody(entry), proof: proof && { schema: 'skein.proof.v1', ...proof } };
+      return {
+        ...toEntryRow(entry, summarizeEntry(entry)),
+        body: parseEntryBody(entry),
+        proof: proof && { schema: 'skein.proof.v1', ...proof },
+      };
     },
   }),
 ];

@@ -190,7 +190,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
       // agents do not have.
       const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'actions', contract);
       const key = idempotencyKeyHeader(headers);
-      return createMeshClient(fleet).actByType(type, data, { ...options, signal, ...(key === undefined ? {} : { idempotencyKey: key }) });
+      return createMeshClient(fleet).actByType(type, data, {
+        ...options,
+        signal,
+        ...(key === undefined ? {} : { idempotencyKey: key }),
+      });
     },
   }),
   route({

@@ -50,7 +50,8 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     role: 'viewer',
     params: MessageParams,
     response: Message,
-    handle: async ({ context, params, signal }) => fleetMessageMethods(await context.fleet(params.fleet), signal).describe(params.id),
+    handle: async ({ context, params, signal }) =>
+      fleetMessageMethods(await context.fleet(params.fleet), signal).describe(params.id),
   }),
   route({
     id: 'findMessages',
@@ -68,7 +69,10 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     response: Page(Message),
     async handle({ context, params, query, signal }) {
       const attributes = (parseJsonOrNull(query.attributes) ?? query.attributes) as FindOptions['attributes']; // `find` validates it
-      const { messages, next } = await fleetMessageMethods(await context.fleet(params.fleet), signal).find({ ...query, attributes });
+      const { messages, next } = await fleetMessageMethods(await context.fleet(params.fleet), signal).find({
+        ...query,
+        attributes,
+      });
       return { items: messages, next };
     },
   }),

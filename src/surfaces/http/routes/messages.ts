@@ -78,9 +78,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       }),
     ),
     handle: async ({ context, params, query, signal }) =>
-      paginate(await askFleet<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [
-        type,
-      ]),
+      paginate(
+        await askFleet<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal),
+        query,
+        ({ type }) => [type],
+      ),
   }),
   route({
     id: 'sendMessage',
@@ -172,7 +174,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     params: MessageParams,
     response: Type.Object({ id }),
     async handle({ context, person, params, signal }) {
-      const wasOpen = await askFleet(await context.fleet(params.fleet), { op: 'cancel', id: params.id, person: person.name }, signal);
+      const wasOpen = await askFleet(
+        await context.fleet(params.fleet),
+        { op: 'cancel', id: params.id, person: person.name },
+        signal,
+      );
       if (wasOpen !== true) throw notOpenError(params.fleet, params.id);
       return { id: params.id };
     },

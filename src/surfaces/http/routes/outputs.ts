@@ -37,9 +37,12 @@ export const OUTPUT_ROUTES: readonly Route[] = [
     }),
     async handle({ context, params, query, headers, signal }) {
       const fleet = await context.fleet(params.fleet);
-      const types = await Promise.all((query.contract ?? []).map((typeOrName) => resolveContractType(fleet, 'outputs', typeOrName)));
+      const types = await Promise.all(
+        (query.contract ?? []).map((typeOrName) => resolveContractType(fleet, 'outputs', typeOrName)),
+      );
       const resumed = headers['last-event-id'];
-      const stored = async (): Promise<FlowStatus['outputs']> => (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
+      const stored = async (): Promise<FlowStatus['outputs']> =>
+        (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
       let cursor =
         resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
       let page = refuseGap(await askFleet<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);

@@ -16,7 +16,17 @@ import { FLEET_TASK_ROUTES } from './fleet-tasks.ts';
 import { findOwningFleetTask } from './fleet-tasks-data.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
-import { allDigests, deliveryReader, findRun, findTask, isInterrupted, RUN_PARAMS, TASK_PARAMS, runReader, displayedTaskState } from './runs-data.ts';
+import {
+  allDigests,
+  deliveryReader,
+  findRun,
+  findTask,
+  isInterrupted,
+  RUN_PARAMS,
+  TASK_PARAMS,
+  runReader,
+  displayedTaskState,
+} from './runs-data.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
 const TITLES_MAX = 240;
@@ -167,7 +177,11 @@ export const RUN_ROUTES: readonly Route[] = [
         attempts: summary.attempts.map(
           ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
-            const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument) };
+            const judged = {
+              violations,
+              failure,
+              verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument),
+            };
             const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
             return {
               attempt: fence,

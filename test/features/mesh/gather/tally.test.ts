@@ -37,7 +37,8 @@ function play(rule: TallyRule, reply: () => { ms: number; key: string | null | u
 describe('the tally of a gather', () => {
   it('turns every whole percentage into the exact count', () => {
     for (let percent = 1; percent <= 100; percent++)
-      for (const invited of [1, 7, 100, 3000]) expect(amountToCount(percent / 100, invited)).toBe(Math.ceil((percent * invited) / 100));
+      for (const invited of [1, 7, 100, 3000])
+        expect(amountToCount(percent / 100, invited)).toBe(Math.ceil((percent * invited) / 100));
   });
 
   it('decides exactly when a recount would, and keeps the hedge budget', () => {

@@ -7,9 +7,10 @@ import type { WorkTableOptions } from '../../../../src/features/run/activity-opt
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { detectChecks, type ChecksConfig } from '../../../../src/features/run/checks/io/index.ts';
 import { readTree } from '../../../../src/features/run/workspace/io/index.ts';
-import type { ChecksConfig } from '../../../../src/features/run/checks/io/detect.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
-ull>;
+import { Repository } from './repository.ts';
+
+type Files = Record<string, string | null>;
 type Options = Partial<work.CheckPayload> & { claims?: string[]; altersChecks?: boolean; title?: string };
 
 /** `sandbox` is only what the activities are told: programs run directly. */

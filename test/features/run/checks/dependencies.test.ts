@@ -4,7 +4,12 @@ import { chmod, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'n
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
-import { languageEnv, externalLinkTargets, listMissingIgnoredFiles, linkNodeModules } from '../../../../src/features/run/workspace/io/index.ts';
+import {
+  languageEnv,
+  externalLinkTargets,
+  listMissingIgnoredFiles,
+  linkNodeModules,
+} from '../../../../src/features/run/workspace/io/index.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';

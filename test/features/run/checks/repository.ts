@@ -3,7 +3,14 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { type ActivityIo, direct, type Exec, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
+import {
+  type ActivityIo,
+  direct,
+  type Exec,
+  fileBlobs,
+  type Places,
+  repositoryPlaces,
+} from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 
 const gitEnv = {

@@ -2,7 +2,12 @@
  * Attempts of a model, one after another, in a process of their own that is started as an agent is: without the export condition
  * `source`, which packages of others know too. Waits take no time: the clock of an attempt moves by what it wanted to wait.
  */
-import { type ConversationLimits, runConversation, type ConversationOutcome, type ModelAgentEvent } from '../../../../src/features/run/agents/io/model/conversation.ts';
+import {
+  type ConversationLimits,
+  runConversation,
+  type ConversationOutcome,
+  type ModelAgentEvent,
+} from '../../../../src/features/run/agents/io/model/conversation.ts';
 import { connectModel } from '../../../../src/features/run/agents/io/model/provider.ts';
 import { createModelTools } from '../../../../src/features/run/agents/io/model/tools.ts';
 

@@ -726,7 +726,8 @@ export class WorkWorld implements Scenario {
   }
 
   #onProbeStart({ probe }: work.ProbePayload): void {
-    if (this.host.activities.runningCount('work.probe') > 0) this.#violation('probes', `${probe.name} starts beside another probe`);
+    if (this.host.activities.runningCount('work.probe') > 0)
+      this.#violation('probes', `${probe.name} starts beside another probe`);
     const planned = this.plan.probes.find(({ name }) => name === probe.name)!;
     if (planned.sandboxed) this.#violation('probes', `${probe.name} starts without a full sandbox`);
     const over: readonly string[] = ['landed', 'open', 'blocked', 'failed'];
@@ -814,7 +815,10 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { verdicts: found.map(summary), blob, unstable: [], serial: false, notes: [], unusable } };
   }
 
-  *#workspace({ task: id, fence, base, from }: work.WorkspacePayload, { random }: SimActivityContext): Steps<work.WorkspaceResult> {
+  *#workspace(
+    { task: id, fence, base, from }: work.WorkspacePayload,
+    { random }: SimActivityContext,
+  ): Steps<work.WorkspaceResult> {
     const path = `/cache/${id}/${fence}`;
     this.#workspaces.set(path, { base, files: new Map() });
     yield { at: 'empty', wait: 10 + random.below(100) };

@@ -16,7 +16,11 @@ const PLANTED_SEEDS_MAX = 1000;
 const { crypto } = await openCrypto(); // for the seeds that run the real codec
 
 function run(seed: number, plant?: referenceFleet.FleetBugInjection, codec?: true): SimulationResult {
-  return referenceFleet.runFleet(referenceFleet.drawFleet({ seed: String(seed), ...(codec === undefined ? {} : { codec }) }), plant, { crypto });
+  return referenceFleet.runFleet(
+    referenceFleet.drawFleet({ seed: String(seed), ...(codec === undefined ? {} : { codec }) }),
+    plant,
+    { crypto },
+  );
 }
 
 describe('the small fleet', () => {

@@ -25,7 +25,12 @@ export interface NodeAnswer extends Acknowledgement {
 }
 
 /** Returns the function that acknowledges the cluster's halts that have taken effect on this node. */
-export function createHaltAcknowledger(database: Queryable, register: HaltRegister, fleet: string, node: string): () => Promise<void> {
+export function createHaltAcknowledger(
+  database: Queryable,
+  register: HaltRegister,
+  fleet: string,
+  node: string,
+): () => Promise<void> {
   const halted = haltAnswers(register);
   const done = new Set<number>();
   return async () => {
@@ -34,7 +39,10 @@ export function createHaltAcknowledger(database: Queryable, register: HaltRegist
       const localEpoch = log.hereOf(order.epoch)!;
       const ended = done.has(localEpoch) ? null : halted(localEpoch);
       if (ended === null) continue;
-      const answer: Acknowledgement = { ...ended, unknown: ended.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope) };
+      const answer: Acknowledgement = {
+        ...ended,
+        unknown: ended.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope),
+      };
       const values = [order.epoch, fleet, node, JSON.stringify(answer)];
       await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
       done.add(localEpoch);

@@ -81,7 +81,8 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
       const [open, commit, close] = [store.open.bind(store), store.commit.bind(store), store.close.bind(store)];
       store.open = (done, cold) =>
         open((error, opened) => whenCached(blobsIn(opened?.records ?? []), () => done(error, opened)), cold);
-      store.commit = (one, done) => commit(one, (error, at) => whenCached(error ? [] : blobsIn(one.writes), () => done(error, at)));
+      store.commit = (one, done) =>
+        commit(one, (error, at) => whenCached(error ? [] : blobsIn(one.writes), () => done(error, at)));
       store.close = (done) => close(() => whenCached([], done));
       return store;
     },

@@ -54,7 +54,8 @@ export class NodeBudgets {
         resolve(fits);
       };
       const reader = (): void => {
-        if (this.#readAt >= since) end(coversReservations(totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, Date.now())));
+        if (this.#readAt >= since)
+          end(coversReservations(totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, Date.now())));
       };
       const timeout = setTimeout(end, CONFIRM_MS_MAX, false);
       this.#readers.add(reader);

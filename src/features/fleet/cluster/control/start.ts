@@ -162,7 +162,10 @@ function shareBudgets(
     });
   });
   node.monitor({
-    degraded: () => exhausted.map((budgetName) => `budget-exhausted: the budget of ${budgetName === WHOLE ? 'the fleet' : budgetName} is used up`),
+    degraded: () =>
+      exhausted.map(
+        (budgetName) => `budget-exhausted: the budget of ${budgetName === WHOLE ? 'the fleet' : budgetName} is used up`,
+      ),
     metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
   });
   return {

@@ -78,7 +78,10 @@ export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<stri
   const all = new Map<string, Map<string, Account>>();
   for (const { name, accounts } of rows)
     for (const [budgetName, text] of Object.entries(accounts))
-      all.set(budgetName, (all.get(budgetName) ?? new Map<string, Account>()).set(name, JSON.parse(cipher?.decrypt(text) ?? text) as Account));
+      all.set(
+        budgetName,
+        (all.get(budgetName) ?? new Map<string, Account>()).set(name, JSON.parse(cipher?.decrypt(text) ?? text) as Account),
+      );
   return all;
 }
 

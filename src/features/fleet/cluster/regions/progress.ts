@@ -42,8 +42,18 @@ export function readStoredAccounts(
 }
 
 /** Throws if the region's database lacks commits of the partition. Call it with the partition's row locked. */
-export async function checkProgress(regional: Queryable, server: string, main: Queryable, fleet: string, name: string): Promise<void> {
-  const [row] = await regional.query<{ incarnation: string; sequence: string }>(`${SELECT_PROGRESS} AND name = $3`, [FLEET_REALM, fleet, name]);
+export async function checkProgress(
+  regional: Queryable,
+  server: string,
+  main: Queryable,
+  fleet: string,
+  name: string,
+): Promise<void> {
+  const [row] = await regional.query<{ incarnation: string; sequence: string }>(`${SELECT_PROGRESS} AND name = $3`, [
+    FLEET_REALM,
+    fleet,
+    name,
+  ]);
   const later = 'SELECT 1 FROM skein.cluster_progress WHERE fleet = $1 AND name = $2 AND (incarnation, sequence) > ($3, $4)';
   if ((await main.query(later, [fleet, name, row!.incarnation, row!.sequence])).length > 0)
     throw new StoreError(

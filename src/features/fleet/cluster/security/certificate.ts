@@ -29,7 +29,9 @@ export function readCredentials(options: SecurityOptions, now: number = Date.now
   if ((tlsCert === undefined) !== (tlsKey === undefined))
     throw certificateError('mutual TLS needs both a certificate and its key: set SKEIN_TLS_CERT and SKEIN_TLS_KEY');
   if (trustDomain !== undefined && (tlsCert === undefined || tlsCa === undefined))
-    throw certificateError(`the trust domain ${trustDomain} requires a certificate: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
+    throw certificateError(
+      `the trust domain ${trustDomain} requires a certificate: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`,
+    );
   const authorities = tlsCa === undefined ? null : readCertificates(tlsCa);
   if (authorities?.all.every((one) => one.validToDate.getTime() < now) === true)
     throw certificateError(`the certificate authority in ${tlsCa} expired on ${authorities.all[0]!.validToDate.toISOString()}`);
@@ -66,7 +68,8 @@ export function requireTrustDomain(domain: string, credentials: Credentials, { t
   if (tlsCa === undefined || tlsCert === undefined)
     throw certificateError(`${required}: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
   if (untrusted !== null) throw certificateError(untrusted);
-  if (spiffeId === null) throw certificateError(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
+  if (spiffeId === null)
+    throw certificateError(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
   if (!spiffeId.startsWith(`spiffe://${domain}/`))
     throw certificateError(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
 }

@@ -38,7 +38,9 @@ export interface ProposalStatus {
 
 export class Agreements implements MemoryPart {
   readonly name = 'consensus';
-  readonly handles: readonly MessageHandler[] = [on(memoryConsensus.ConsensusEvent, (data, incoming) => this.#receive(data, incoming))];
+  readonly handles: readonly MessageHandler[] = [
+    on(memoryConsensus.ConsensusEvent, (data, incoming) => this.#receive(data, incoming)),
+  ];
   readonly #scopes: ScopeRegistry;
   readonly #group: Group;
   readonly #crypto: Crypto;
@@ -253,7 +255,8 @@ export class Agreements implements MemoryPart {
   /** Signs the winning proposal. The memory that it replaces is archived first, so that no replica shows both as agreed. */
   #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
     const replaced = replaces === null ? null : this.#find(replaces);
-    if (replaced !== null && !replaced.engram.archived) this.#scopes.getForWrite(replaced.scope.name, out).archive(replaces!, true, now);
+    if (replaced !== null && !replaced.engram.archived)
+      this.#scopes.getForWrite(replaced.scope.name, out).archive(replaces!, true, now);
     const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
     if (!this.#scopes.getForWrite(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
     out.audit({ kind: 'decision', body: { memory: 'certified', id, statement, protocol: this.#group.protocol } });

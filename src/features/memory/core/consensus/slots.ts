@@ -122,7 +122,10 @@ export class Slots {
   /** Proposes a value to the Raft engine, or only reads if it is null. The first value committed under a key is final. */
   #askEngine(slot: string, value: string | null, { now, out }: Turn): void {
     const key = `memory/consensus/${slot}`;
-    out.perform(SLOT_KEY + slot, coordinationActivity({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now));
+    out.perform(
+      SLOT_KEY + slot,
+      coordinationActivity({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now),
+    );
   }
 
   #withInstance(slot: string, turn: Turn, use: (instance: Instance<Message>) => void): void {

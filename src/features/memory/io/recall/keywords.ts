@@ -2,7 +2,16 @@
  * Parses a recall query into keywords. Each keyword has the full-text expressions that match it, and fallbacks to try if no
  * memory does.
  */
-import { characterPairs, splitIntoChunks, isHangul, joinWords, LONG_TERM_PREFIX, toIndexTerm, type Word, splitIntoWords } from './terms.ts';
+import {
+  characterPairs,
+  splitIntoChunks,
+  isHangul,
+  joinWords,
+  LONG_TERM_PREFIX,
+  toIndexTerm,
+  type Word,
+  splitIntoWords,
+} from './terms.ts';
 import { matchAll, matchAny } from './index-file.ts';
 
 /** Stop words are indexed, but searched for only if the query has nothing else. */
@@ -81,7 +90,11 @@ function* eachKeyword(query: string): Generator<Keyword, void> {
       yield wordKeyword(words[0]!);
     } else {
       yield* words.map(wordKeyword);
-      yield { text: text.toLowerCase(), forms: [{ match: matchAny([toIndexTerm(joinWords(words))]), weight: 1 }], isPhrase: true };
+      yield {
+        text: text.toLowerCase(),
+        forms: [{ match: matchAny([toIndexTerm(joinWords(words))]), weight: 1 }],
+        isPhrase: true,
+      };
     }
   }
 }

@@ -110,7 +110,8 @@ export class MemoryIndex implements Follower {
       }
       if (this.#comparedUpTo === null && this.#position === this.#base) return true;
       const changes = new Map<string, memory.EngramRecord | null>();
-      for (const [id, value] of this.#buffered) changes.set(id, value === null ? null : (JSON.parse(value) as memory.EngramRecord));
+      for (const [id, value] of this.#buffered)
+        changes.set(id, value === null ? null : (JSON.parse(value) as memory.EngramRecord));
       if (this.#comparedUpTo !== null) this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
       this.#file.update(changes, this.#comparedUpTo === null ? this.#position : null);
       this.#buffered.clear();

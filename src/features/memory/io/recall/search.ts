@@ -188,7 +188,9 @@ class Search {
       }
     }
     const texts = new Map(records.map(({ id, text }) => [id, text]));
-    const rows = this.#file.rows(`${filterExpression('link', [...texts.keys()])} AND ${filterExpression('scope', this.#search.scopes)}`);
+    const rows = this.#file.rows(
+      `${filterExpression('link', [...texts.keys()])} AND ${filterExpression('scope', this.#search.scopes)}`,
+    );
     for (const { id } of this.#file.entriesAt(rows.slice(-LINKED_MAX).toReversed())) {
       const source = this.#readIfTagged(id);
       const link = source?.links.find(({ to }) => texts.has(to));

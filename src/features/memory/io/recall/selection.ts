@@ -46,7 +46,8 @@ export class Selection {
       const excluded = this.#exclusion(record);
       const assertion = this.#assertion(record);
       const addsConfidence = !record.archived || excluded === null;
-      if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1)) assertions.set(assertion.author, assertion);
+      if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1))
+        assertions.set(assertion.author, assertion);
       if (excluded !== null) reason ??= excluded;
       else if (copies.push(record) === COPIES_MAX) break;
     }

@@ -40,6 +40,9 @@ export async function askSimilar(
     if (!Array.isArray(ids) || !Array.isArray(gaps)) throw new TypeError('near() must return a list of ids');
     return { ids: ids.filter((id): id is string => typeof id === 'string').slice(0, IDS_MAX), gaps: gaps.map(String) };
   } catch (error) {
-    return { ids: [], gaps: [`semantic search failed (${truncateText(errorMessage(error), 400)}): the results match by words only`] };
+    return {
+      ids: [],
+      gaps: [`semantic search failed (${truncateText(errorMessage(error), 400)}): the results match by words only`],
+    };
   }
 }

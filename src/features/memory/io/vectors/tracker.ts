@@ -85,7 +85,8 @@ export class VectorTracker implements Follower {
     if (this.#changes.size === 0) return;
     const { file } = this;
     file.transaction(() => {
-      for (const [id, json] of this.#changes) file.update(id, embeddingChunks(JSON.parse(json ?? 'null') as memory.EngramRecord | null));
+      for (const [id, json] of this.#changes)
+        file.update(id, embeddingChunks(JSON.parse(json ?? 'null') as memory.EngramRecord | null));
     });
     this.#changes.clear();
   }

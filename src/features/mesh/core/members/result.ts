@@ -39,7 +39,9 @@ export function buildActResult(
   for (const { node } of begin.sectors)
     for (const key of Object.keys(counts) as (keyof OutcomeCounts)[]) counts[key] += sectorReport(node).summary?.[key] ?? 0;
   counts.unknown += invited - counts.invited;
-  const silent = begin.sectors.filter((sector) => countReported(sectorReport(sector.node)) < sector.invited).map(({ node }) => node);
+  const silent = begin.sectors
+    .filter((sector) => countReported(sectorReport(sector.node)) < sector.invited)
+    .map(({ node }) => node);
   const unreachable = [...begin.unreachable, ...silent];
   return { id, action, decision, reason, at, windowMs, counts: { ...counts, invited, quarantined }, unreachable, members };
 }

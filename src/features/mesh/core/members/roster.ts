@@ -142,7 +142,8 @@ export class Roster {
   /** Like `heal` for the members that are not connected, of which only the names are known. */
   healAbsent({ members }: MemberSelection): string[] {
     const named = new Set(members);
-    const isSelected = (name: string): boolean => members === undefined || named.has(this.clusters.sector.name) || named.has(name);
+    const isSelected = (name: string): boolean =>
+      members === undefined || named.has(this.clusters.sector.name) || named.has(name);
     for (const name of this.#tripped.keys()) if (isSelected(name)) this.#tripped.delete(name);
     return this.absent().filter((name) => isSelected(name) && this.#quarantines.delete(name));
   }

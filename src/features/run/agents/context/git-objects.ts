@@ -58,7 +58,12 @@ export class GitObjects {
       if (letter === undefined) all.push([]);
       else {
         const status = letter === 'A' ? 'added' : letter === 'D' ? 'deleted' : 'modified';
-        all.at(-1)!.push({ path: fields[++i]!, status, before: regularFileBlob(oldMode!, oldId!), after: regularFileBlob(newMode!, newId!) });
+        all.at(-1)!.push({
+          path: fields[++i]!,
+          status,
+          before: regularFileBlob(oldMode!, oldId!),
+          after: regularFileBlob(newMode!, newId!),
+        });
       }
     }
     return all;

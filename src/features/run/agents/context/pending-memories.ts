@@ -51,7 +51,10 @@ export function runsWithPending({ home }: Places): string[] {
  * Decides whether to learn or drop a pending memory, or to wait. Only `wait` can change later, so any process may act on the
  * result if it read the task after the file.
  */
-export function pendingMemoryAction({ kind, fence }: PendingMemory, task: work.TaskRecord | undefined): 'learn' | 'wait' | 'drop' {
+export function pendingMemoryAction(
+  { kind, fence }: PendingMemory,
+  task: work.TaskRecord | undefined,
+): 'learn' | 'wait' | 'drop' {
   if (kind === 'objection') return 'learn';
   if (task === undefined || task.fence < fence) return 'wait';
   const [proposingAttempt, ...later] = task.attempts.filter((attempt) => attempt.fence >= fence);

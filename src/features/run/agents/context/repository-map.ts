@@ -22,7 +22,9 @@ const IMPORT =
   /^\s{0,8}(?:import|from|use|using|require|require_relative|mod|#include)\b.{0,300}|\b(?:from |require\()['"].{0,200}/gm;
 
 export async function repositoryMap(objects: GitObjects, files: readonly TreeFile[], chars: number): Promise<string> {
-  const ordered = files.toSorted((a, b) => importanceTier(a.path) - importanceTier(b.path) || pathDepth(a.path) - pathDepth(b.path));
+  const ordered = files.toSorted(
+    (a, b) => importanceTier(a.path) - importanceTier(b.path) || pathDepth(a.path) - pathDepth(b.path),
+  );
   const sources = ordered.filter(({ path, blob }) => blob !== null && hasDeclarations(path));
   const texts = await objects.texts(sources.slice(0, SOURCES_MAX).map(({ blob }) => blob!));
   const symbols = new Map<string, string[]>();

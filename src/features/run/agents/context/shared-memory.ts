@@ -143,7 +143,10 @@ export class SharedMemory {
 
   async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof PROMPT_LIMITS): Promise<MemoryNote[]> {
     const { places, run, mask, supplied } = this.#options;
-    const { found, gaps } = await (supplied ?? this.#repositoryMemory).recall({ text, limit: bounds.limit }, memoryIdentity('coding', agent.name));
+    const { found, gaps } = await (supplied ?? this.#repositoryMemory).recall(
+      { text, limit: bounds.limit },
+      memoryIdentity('coding', agent.name),
+    );
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
     let left = bounds.all;
@@ -169,7 +172,13 @@ export class SharedMemory {
     const pendingForAttempt = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
     if (!pendingForAttempt.some((one) => one.text === text)) {
       if (pendingForAttempt.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
-      await addPending(places, run, { kind: 'proposal', task: task.id, fence, author: memoryIdentity('coding', agent.name), text });
+      await addPending(places, run, {
+        kind: 'proposal',
+        task: task.id,
+        fence,
+        author: memoryIdentity('coding', agent.name),
+        text,
+      });
     }
     return { ok: true, text: 'Proposed. It is remembered if your change lands.' };
   }

@@ -18,7 +18,11 @@ export function isAgentHalted({ held = [] }: work.RunRecord, agent: work.AgentSp
  * Filters out the halted agents. Returns all agents if the task names its agent or its competing agents (`rivals`), or if every
  * general-purpose agent (one that is not tied to a goal by `only`) is halted.
  */
-export function withoutHaltedAgents(run: work.RunRecord, agents: readonly work.AgentSpec[], task: work.TaskSpec): readonly work.AgentSpec[] {
+export function withoutHaltedAgents(
+  run: work.RunRecord,
+  agents: readonly work.AgentSpec[],
+  task: work.TaskSpec,
+): readonly work.AgentSpec[] {
   if ((run.held ?? []).length === 0 || task.agent !== null || task.rivals.length > 0) return agents;
   const free = agents.filter((agent) => !isAgentHalted(run, agent));
   return free.some(({ only }) => only === null) ? free : agents;

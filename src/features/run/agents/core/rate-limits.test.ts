@@ -4,7 +4,11 @@ import { RateLimits } from './rate-limits.ts';
 it('doubles the wait up to a minute, and gives up after ten waits in a row', () => {
   const limits = new RateLimits();
   const waits = [];
-  for (let now = 0, until = limits.recordRateLimit('a', undefined, now); until !== null; until = limits.recordRateLimit('a', undefined, now)) {
+  for (
+    let now = 0, until = limits.recordRateLimit('a', undefined, now);
+    until !== null;
+    until = limits.recordRateLimit('a', undefined, now)
+  ) {
     waits.push((until - now) / 1000);
     now = until;
   }

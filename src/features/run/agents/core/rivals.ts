@@ -58,14 +58,20 @@ export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalR
 export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord | null {
   let best: work.AttemptRecord | null = null;
   for (const attempt of attempts)
-    if (attempt.outcome === 'candidate' && (best === null || closedFindingCount(attempt) > closedFindingCount(best))) best = attempt;
+    if (attempt.outcome === 'candidate' && (best === null || closedFindingCount(attempt) > closedFindingCount(best)))
+      best = attempt;
   return best;
 }
 
 /**
  * Returns the rivals that get another turn: those that failed and have a retry left, and those whose change hit a merge conflict.
  */
-export function rivalsToRetry(agents: Agents, task: work.TaskRecord, attemptsMax: number, conflictsMax: number): readonly string[] {
+export function rivalsToRetry(
+  agents: Agents,
+  task: work.TaskRecord,
+  attemptsMax: number,
+  conflictsMax: number,
+): readonly string[] {
   const round = currentRound(agents, task);
   return taskRivals(agents, task.spec).filter((name) => {
     const own = rivalAttempts(task, round, name);
@@ -111,7 +117,8 @@ export function followUp(
 export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
   const { attempts } = task;
   const newest = new Map(attempts.map(({ agent }, i) => [agent, i]));
-  const keepFailuresFrom = attempts.flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i])).at(-RECORDED_IN_FULL) ?? 0;
+  const keepFailuresFrom =
+    attempts.flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i])).at(-RECORDED_IN_FULL) ?? 0;
   return attempts.map((attempt, i) => {
     if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i))
       return attempt;

@@ -22,7 +22,7 @@ import { shortTemp } from './short-temp.ts';
 import type { Usage } from './usage.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
 
-export type { AgentActivityDependencies, LoopDetector } from './activity-dependencies.ts';
+export type { AgentActivityDependencies } from './activity-dependencies.ts';
 
 const TAIL_MAX = 4096;
 const FINAL_MESSAGE_MAX = 2000;
@@ -109,7 +109,10 @@ const GEMINI_EXIT_LOGIN = 41;
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
 /** Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error. */
-function findAgentError({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: AgentProcessOutcome): AgentError | null {
+function findAgentError(
+  { usage: format }: work.AgentSpec,
+  { result: { exitCode, stderr }, usage: { error } }: AgentProcessOutcome,
+): AgentError | null {
   if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
   const lines = plainText(stderr).split('\n');
   if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
@@ -156,7 +159,12 @@ function withRemedy(
 }
 
 /** Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. This uses no tokens. */
-async function applyRecording(payload: work.AgentPayload, io: ActivityIo, dependencies: AgentActivityDependencies, temp: string): Promise<AgentOutcome> {
+async function applyRecording(
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  dependencies: AgentActivityDependencies,
+  temp: string,
+): Promise<AgentOutcome> {
   const directory = payload.agent.argv[1] ?? '';
   const name = payload.task.id.replaceAll(/[^\w.-]/g, '-');
   const attempt = payload.failures.length + 1;

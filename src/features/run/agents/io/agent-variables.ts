@@ -55,7 +55,11 @@ function enabledClouds(preset: Preset | undefined, env: Env): (readonly [string,
 }
 
 function matchingVariableNames(preset: Preset | undefined, env: Env): string[] {
-  const patterns = [...NETWORK, ...(preset?.variables ?? []), ...enabledClouds(preset, env).flatMap(([, { variables }]) => variables)];
+  const patterns = [
+    ...NETWORK,
+    ...(preset?.variables ?? []),
+    ...enabledClouds(preset, env).flatMap(([, { variables }]) => variables),
+  ];
   const matches = (name: string, pattern: string): boolean =>
     pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
   return Object.keys(env)

@@ -1,6 +1,6 @@
 /** Starts coding agents and reads their output. Operations and other features may import this part of `run`. */
 export type { Briefing, AskMemory } from './activity-dependencies.ts';
-export { type AgentActivityDependencies, agentActivity, type LoopDetector } from './activity.ts';
+export { type AgentActivityDependencies, agentActivity } from './activity.ts';
 export { settingNames } from './agent-variables.ts';
 export { taskText } from './command.ts';
 export { ConcurrentRuns } from './concurrent-runs.ts';
@@ -10,13 +10,26 @@ export { mcpNotes, memoriesText, type MemoryNote } from './memory/access.ts';
 export { serveMemoryTools } from './memory/mcp-server.ts';
 export { callMemoryTool, PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from './memory/tools.ts';
 export { Meter } from './meter.ts';
-export { isInstalled, modelNote, type ModelOptions, chooseModel, DEFAULT_MODEL_OPTIONS, resolveContextSettings, parseModelArgv } from './model/model-config.ts';
+export {
+  isInstalled,
+  modelNote,
+  chooseModel,
+  DEFAULT_MODEL_OPTIONS,
+  resolveContextSettings,
+  parseModelArgv,
+} from './model/model-config.ts';
 export { askModelOnce } from './model/single-turn.ts';
 export { presetForAgent, PRESETS } from './presets/preset-table.ts';
-export { type AgentResolution, agentsOnPath, type AgentRequest, findOnPath, detectLogin, resolveAgent } from './presets/resolve-agent.ts';
+export { agentsOnPath, findOnPath, detectLogin, resolveAgent } from './presets/resolve-agent.ts';
 export { changeLines, quotedPath, resultLines } from './results-text.ts';
 export { placeholderNotes } from './shell-line.ts';
-export { parseTranscriptName, transcriptDirectory, type TranscriptEvent, type TranscriptKey, transcriptPath } from './transcript/events.ts';
+export {
+  parseTranscriptName,
+  transcriptDirectory,
+  type TranscriptEvent,
+  type TranscriptKey,
+  transcriptPath,
+} from './transcript/events.ts';
 export { recentReader, TranscriptReader } from './transcript/reader.ts';
 export { rebuildTranscript } from './transcript/rebuild.ts';
 export { withTranscript } from './transcript/recorder.ts';

@@ -104,7 +104,12 @@ export async function prepareLaunch(
   const extension =
     server === undefined || preset?.mcpExtension === undefined
       ? {}
-      : { privateFile: { path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension), text: mcpExtensionText(server) } };
+      : {
+          privateFile: {
+            path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension),
+            text: mcpExtensionText(server),
+          },
+        };
   const sandbox: Sandbox = {
     mode: payload.sandbox,
     writable: [workspace, scratch, temp, ...state.writable],
@@ -123,7 +128,8 @@ export async function prepareLaunch(
   return (isResuming) => {
     if (agent.kind === 'model')
       return { ...common, argv: modelAgentCommand(agent.argv), ...modelInput(payload, fullValues.prompt, briefing, env) };
-    if (agent.kind === 'acp') return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
+    if (agent.kind === 'acp')
+      return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
     // A shell command reads the values from environment variables. A preset gets them as arguments instead.
     if (agent.kind !== 'preset' || preset === undefined) {
       const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
@@ -152,7 +158,12 @@ export async function prepareLaunch(
   };
 }
 
-function commandValues(payload: work.AgentPayload, dependencies: AgentActivityDependencies, scratch: string, memories: string): CommandValues {
+function commandValues(
+  payload: work.AgentPayload,
+  dependencies: AgentActivityDependencies,
+  scratch: string,
+  memories: string,
+): CommandValues {
   const { task, budget } = payload;
   const failure = failureText(payload.failures);
   const review = payload.role === 'reviewer' ? task.text : null;

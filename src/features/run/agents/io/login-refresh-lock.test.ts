@@ -12,7 +12,10 @@ function machine(login: object) {
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const save = (content: object) => writeFileSync(join(folder, 'auth.json'), JSON.stringify(content));
   save(login);
-  return { save, take: (signal = new AbortController().signal) => acquireRefreshLock([join(folder, 'auth.json')], signal, folder) };
+  return {
+    save,
+    take: (signal = new AbortController().signal) => acquireRefreshLock([join(folder, 'auth.json')], signal, folder),
+  };
 }
 
 test.each([

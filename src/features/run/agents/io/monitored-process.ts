@@ -30,7 +30,12 @@ export interface AgentProcessOutcome {
   readonly over: work.Over | null;
 }
 
-export async function runMonitored(launch: Launch, payload: work.AgentPayload, io: ActivityIo, dependencies: AgentActivityDependencies): Promise<AgentProcessOutcome> {
+export async function runMonitored(
+  launch: Launch,
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  dependencies: AgentActivityDependencies,
+): Promise<AgentProcessOutcome> {
   const refreshLock = await acquireRefreshLock(launch.logins, io.signal);
   let layers: LoginLayers | null = null;
   try {
@@ -58,7 +63,10 @@ async function monitor(
     if (journalTokens === null) return printed;
     // Prefer the session log's count, because Codex prints the total of its whole session. Gemini prints this attempt's total,
     // including routing calls that its log omits, so take the larger value there.
-    return { ...printed, tokens: payload.agent.usage === 'gemini-json' ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens };
+    return {
+      ...printed,
+      tokens: payload.agent.usage === 'gemini-json' ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
+    };
   };
   const detector = dependencies.loop();
   const metered = dependencies.meter?.(payload.task.id, payload.agent.name, payload.budget);

@@ -36,7 +36,7 @@ const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high de
 
 export function classifyProviderError(error: AgentError): work.ProviderRefusal | null {
   if (error.isOwn === true) return null;
-  const retryAfterMs = error.retryAfterMs ?? parseRetryDelay(error.message);
+  const retryAfterMs = error.retryAfterMs ?? parseRequestedWaitMs(error.message);
   const kind = refusalKind(error, retryAfterMs);
   if (kind === null) return null;
   return { kind, message: oneLine(error.message), ...(retryAfterMs === null ? {} : { retryAfterMs: Math.ceil(retryAfterMs) }) };
@@ -74,7 +74,7 @@ function parseStatus(message: string): number | null {
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
 /** Extracts a delay in milliseconds from text such as "try again in 1.5s", "retry in 20 seconds" or "reset after 2h10m". */
-function parseRetryDelay(message: string): number | null {
+function parseRequestedWaitMs(message: string): number | null {
   const delay = /(?:try again in|retry in|retry after|reset after) ((?:\d{1,6}(?:\.\d{1,12})? ?(?:ms|s|m|h)){1,3})/i.exec(
     message,
   )?.[1];

@@ -126,7 +126,8 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
         }));
         return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, dashed, true)];
       }
-      const runBy = findProgram(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (inlineCodeInterpreter(before) ?? stdinReader);
+      const runBy =
+        findProgram(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (inlineCodeInterpreter(before) ?? stdinReader);
       return placeholders.map((atom) => expand(atom, runBy));
     });
   });

@@ -48,7 +48,9 @@ export function validateStatePath(path: string, env: Env): string | null {
  * file or as the program's `~/.NAME` folder.
  */
 export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
-  const named = paths.filter((path) => validateStatePath(path, env) === null).map((path) => resolveStatePath({ paths: [path] }, env));
+  const named = paths
+    .filter((path) => validateStatePath(path, env) === null)
+    .map((path) => resolveStatePath({ paths: [path] }, env));
   return PRESETS.flatMap(({ name, state }) =>
     state.flatMap((folder) => {
       const path = resolveStatePath(folder, env);
@@ -90,7 +92,9 @@ export async function prepareState(
     }),
   );
   const usesKeychain = process.platform === 'darwin' && preset?.usesKeychain === true;
-  const keychains = usesKeychain ? [resolveStatePath({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path)) : [];
+  const keychains = usesKeychain
+    ? [resolveStatePath({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path))
+    : [];
   return {
     writable: [...new Set([...folders.flatMap(({ writable }) => writable), ...keychains])],
     logins: folders.flatMap(({ logins }) => logins),

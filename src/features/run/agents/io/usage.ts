@@ -11,7 +11,14 @@ import { type Fields, micros, object, parse, sum, text } from './json-fields.ts'
 import { copilotUsageParser, copilotJournal } from './usage-copilot.ts';
 import { piUsageParser } from './usage-pi.ts';
 import { qwenUsageParser } from './usage-qwen.ts';
-import { recordError, type JournalReader, MESSAGE_CHARS_MAX, recordMessage, type MutableUsage, type Usage } from './usage-state.ts';
+import {
+  recordError,
+  type JournalReader,
+  MESSAGE_CHARS_MAX,
+  recordMessage,
+  type MutableUsage,
+  type Usage,
+} from './usage-state.ts';
 
 export type { JournalReader, Usage };
 
@@ -116,7 +123,10 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
       recordMessage(state, event.result);
     } else if (state.error !== null || status !== null) {
       recordError(state, event.result ?? state.error?.message, { status, kind: state.error?.kind ?? null });
-    } else recordError(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), { isOwn: true });
+    } else
+      recordError(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), {
+        isOwn: true,
+      });
   };
   return (line) => {
     const event = parse(line);

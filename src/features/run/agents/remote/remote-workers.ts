@@ -94,7 +94,9 @@ export class Machine {
         if (message.do === 'ready') return pending?.onReady();
         if (message.do === 'usage') return pending?.onUsage(message.usage);
         if (message.do === 'memory')
-          return void pending?.askMemory(message.request).then((answer) => line.send({ do: 'answer', call: message.call, answer }));
+          return void pending
+            ?.askMemory(message.request)
+            .then((answer) => line.send({ do: 'answer', call: message.call, answer }));
         this.#attempts.delete(message.id);
         pending?.resolve(message, body);
       },

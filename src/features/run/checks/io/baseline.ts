@@ -52,7 +52,9 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     };
     const keys = await checks.keys(payload, specs, io);
     // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
-    const kept = (await checks.cachedVerdicts(keys, specs)).flatMap((verdict) => (verdict !== null && isClean(verdict) ? [verdict] : []));
+    const kept = (await checks.cachedVerdicts(keys, specs)).flatMap((verdict) =>
+      verdict !== null && isClean(verdict) ? [verdict] : [],
+    );
     if (kept.length === specs.length) return buildResult(kept, [], false, []);
 
     const began = performance.now();
@@ -97,7 +99,8 @@ async function measure(
   const disagreed = verdictDifferences(first.verdicts, second.verdicts);
   const doubtful = specs.filter(
     (spec, index) =>
-      mayBeCausedByLoad(spec, first.verdicts[index]!) || verdictDifferences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
+      mayBeCausedByLoad(spec, first.verdicts[index]!) ||
+      verdictDifferences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
   );
   if (doubtful.length === 0) return agreed;
 
@@ -124,7 +127,8 @@ async function measure(
     disagreed.length > 0
       ? `two runs of the same tree disagreed (${formatNames(changed)})`
       : `checks that failed side by side gave other results alone (${formatNames(changed)})`;
-  const conclusion = unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
+  const conclusion =
+    unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
   const verdicts = both.map((verdict) => alone.get(verdict.check) ?? verdict);
   return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${conclusion}: checks run one at a time`], isOwn };
 }

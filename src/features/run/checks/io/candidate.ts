@@ -11,7 +11,15 @@ import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { runChecks } from './retry.ts';
 import { classifyCommand } from './script.ts';
 import { Diagnosis } from './unusable.ts';
-import { type VerdictWithSpec, verdictDifferences, type EarlierTests, readVerdicts, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
+import {
+  type VerdictWithSpec,
+  verdictDifferences,
+  type EarlierTests,
+  readVerdicts,
+  summarizeVerdict,
+  testsInState,
+  type Verdict,
+} from './verdicts.ts';
 
 export interface CheckRules {
   readonly judge: LandingRule;
@@ -89,7 +97,10 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...failedAgain(verdict, payload.unstable)]);
     const judge = getJudge(measured.checks);
     const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
-    const violations = [...outcome.violations, ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, own[at]!.landed))];
+    const violations = [
+      ...outcome.violations,
+      ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, own[at]!.landed)),
+    ];
     if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
 
     const examined = await rules.examine?.(

@@ -311,7 +311,11 @@ async function clear({ trash }: Places, ...directories: readonly string[]): Prom
 }
 
 /** Runs the user's `setup:` command. Returns null on success, or else the verdict that every check gets. */
-async function setUp(line: string, checkout: Checkout, options: RunCheckOptions): Promise<Omit<work.CheckVerdict, 'check'> | null> {
+async function setUp(
+  line: string,
+  checkout: Checkout,
+  options: RunCheckOptions,
+): Promise<Omit<work.CheckVerdict, 'check'> | null> {
   const result = await runInCheckout(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
   if (result.ended === 'exit' && result.exitCode === 0) return null;
   const output = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();

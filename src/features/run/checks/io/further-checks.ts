@@ -5,7 +5,15 @@
 import { posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { taskCommands } from './project-tasks.ts';
-import { QUERIES_REGISTRY, expandScript, classifyCommand, programArgs, splitChain, NON_CHECK_SCRIPT, writesFiles } from './script.ts';
+import {
+  QUERIES_REGISTRY,
+  expandScript,
+  classifyCommand,
+  programArgs,
+  splitChain,
+  NON_CHECK_SCRIPT,
+  writesFiles,
+} from './script.ts';
 import type { Tree } from './tree.ts';
 import { type Step, workflowSteps } from './workflows.ts';
 
@@ -67,8 +75,7 @@ export async function addFurtherChecks<P extends Scripts>(context: DetectionCont
     // Consider scripts that call others last, so that each called script becomes a check under its own name.
     const size = (script: string): number => expandScript(script, one.scripts, one.directory).parts.length;
     const candidates = Object.keys(one.scripts).filter((script) => inCi.has(script) || purposeFromName(script) !== null);
-    for (const script of candidates.toSorted((a, b) => size(a) - size(b)))
-      considerScript(context, one, script, inCi.has(script));
+    for (const script of candidates.toSorted((a, b) => size(a) - size(b))) considerScript(context, one, script, inCi.has(script));
   }
   const seen = new Set<string>();
   for (const step of steps.toSorted((a, b) => Number(a.obstacle !== '') - Number(b.obstacle !== ''))) {
@@ -177,7 +184,8 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
   const argv = programArgs(command);
   const line = argv.join(' ').replace(/^cargo \+\S+/, 'cargo');
   const wrapped = await wrappedScript(argv, directory, context.tree);
-  const isTests = wrapped === null ? classifyCommand(command, '') === 'tests' || TEST_RUNNER.test(line) : wrapped.purpose === 'tests';
+  const isTests =
+    wrapped === null ? classifyCommand(command, '') === 'tests' || TEST_RUNNER.test(line) : wrapped.purpose === 'tests';
   if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !QUERIES_REGISTRY.test(line))
     return;
   const sameDirectory = context.checks.filter((check) => check.directory === directory);

@@ -47,7 +47,12 @@ export class Judge {
   readonly #mends: ReadonlySet<string>;
   readonly #unusable: ReadonlySet<string>;
 
-  constructor(payload: work.CheckPayload, baseline: readonly VerdictWithSpec[], now: readonly work.CheckSpec[], rule: LandingRule) {
+  constructor(
+    payload: work.CheckPayload,
+    baseline: readonly VerdictWithSpec[],
+    now: readonly work.CheckSpec[],
+    rule: LandingRule,
+  ) {
     this.#baseline = baseline;
     this.#rule = rule;
     const sinceBaseline = successors(

@@ -15,7 +15,8 @@ beforeAll(async () => {
 afterAll(() => rm(clone, { recursive: true, force: true }));
 
 const spec = { name: 'npm test', command: 'x', directory: '', kind: 'tests' as const, timeout: 5_000 };
-const printed = (text: string) => parseOutputSync({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
+const printed = (text: string) =>
+  parseOutputSync({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
 const exited = { ended: 'exit' as const, exitCode: 1, signalName: null, durationMs: 1, error: '', truncated: false };
 
 describe('what an ended check means', () => {
@@ -174,13 +175,13 @@ describe('what an ended check means', () => {
 
   it('trusts no names where the middle of the output is missing, only the counts at its end', async () => {
     const text = '✔ a (1ms)\nℹ tests 1\nℹ pass 1\nℹ fail 0\n';
-    expect(await deriveVerdict(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), { directory: clone })).toMatchObject(
-      {
-        status: 'green',
-        tests: null,
-        counts: { passed: 1, failed: 0, skipped: 0 },
-      },
-    );
+    expect(
+      await deriveVerdict(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), { directory: clone }),
+    ).toMatchObject({
+      status: 'green',
+      tests: null,
+      counts: { passed: 1, failed: 0, skipped: 0 },
+    });
   });
 
   it('keeps the last 4 KiB for people, cut at a character', async () => {

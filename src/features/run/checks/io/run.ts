@@ -182,7 +182,9 @@ export async function deriveVerdict(
     checkout.directory,
   );
   if (missing !== null) return withStatus('unavailable', missing);
-  const readOnlyError = /\b(?:EROFS: read-only file system,? ?|Read-only file system\b)[^\n]{0,300}/.exec(text.slice(0, CAUSE_TEXT_MAX));
+  const readOnlyError = /\b(?:EROFS: read-only file system,? ?|Read-only file system\b)[^\n]{0,300}/.exec(
+    text.slice(0, CAUSE_TEXT_MAX),
+  );
   if (readOnlyError !== null && !readOnlyError[0].includes(checkout.directory))
     return withStatus(
       'red',

@@ -113,7 +113,9 @@ describe('a check that prints SARIF', () => {
 
   it.each([134, 137, 139, 143])('has not passed when it is killed after a report, with exit code %i', async (code) => {
     expect(await verdict(one, code, { sarifLevel: 'error' })).toMatchObject({ status: 'unavailable' });
-    expect(findRegressions([await verdict(one, 1)], [await verdict(one, code)], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
+    expect(findRegressions([await verdict(one, 1)], [await verdict(one, code)], [])).toMatchObject([
+      { rule: 'check-could-not-run' },
+    ]);
   });
 
   it('is blamed only for findings that are new', async () => {

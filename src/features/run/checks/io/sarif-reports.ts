@@ -37,7 +37,10 @@ const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"
  * Call this before the check starts, and call the returned function after it ends. That function returns null if the check has no
  * report.
  */
-export async function watchSarif(spec: work.CheckSpec, paths: CheckoutPaths): Promise<(printed: Printed) => Promise<Scan | null>> {
+export async function watchSarif(
+  spec: work.CheckSpec,
+  paths: CheckoutPaths,
+): Promise<(printed: Printed) => Promise<Scan | null>> {
   const cwd = join(paths.directory, spec.directory);
   const { sarif } = spec;
   const writtenFiles = sarif === undefined || sarif === 'stdout' ? null : await watchFiles([sarif], cwd, paths.directory);
@@ -82,7 +85,11 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   const hasFailedTests = verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
   if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests)
     return unavailable('it failed, and its SARIF report has no results');
-  const scanned = { ...verdict, sarif: { results, suppressed }, findings: results.map((one) => formatResult(one, '')).toSorted() };
+  const scanned = {
+    ...verdict,
+    sarif: { results, suppressed },
+    findings: results.map((one) => formatResult(one, '')).toSorted(),
+  };
   if (hasFailedTests) return scanned;
   if (results.length === 0) return { ...scanned, status: 'green', cause: '', tail: '' };
   const lines = results.map((one) => formatResult(one, one.line > 0 ? `:${one.line}` : ''));

@@ -2,7 +2,15 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Package, PackageManager } from './packages.ts';
 import { pathInDirectory, checkLabel, PACKAGES_MAX } from './projects.ts';
-import { type Part, toOneShotCommand, expandScript, classifyCommand, programArgs, splitChain, NON_CHECK_SCRIPT } from './script.ts';
+import {
+  type Part,
+  toOneShotCommand,
+  expandScript,
+  classifyCommand,
+  programArgs,
+  splitChain,
+  NON_CHECK_SCRIPT,
+} from './script.ts';
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
@@ -58,7 +66,8 @@ export function scriptChecks(
   // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
   for (const one of packages) {
     const build = one.scripts.build ?? '';
-    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
+    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(one, SCRIPTS[0]!) === undefined)
+      addScript(one, 'build');
   }
 
   return {

@@ -174,7 +174,9 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
         : [names.filter((each) => each.startsWith(prefix))];
     const isPlain =
       groups.length > 0 &&
-      groups.every((group) => group.length > 0 && group.every((each) => /^[\w:.@/-]+$/.test(each) && !NON_CHECK_SCRIPT.test(each)));
+      groups.every(
+        (group) => group.length > 0 && group.every((each) => /^[\w:.@/-]+$/.test(each) && !NON_CHECK_SCRIPT.test(each)),
+      );
     return isPlain ? groups.flat().map((each) => `${tool === 'pnpm' ? tool : 'npm'} run ${each}`) : [part];
   }
 
@@ -213,7 +215,10 @@ function join(base: string, to: string): string | null {
  * Rewrites a command so that it exits instead of watching and, if `nameTests` is set, prints test names. Returns null for a
  * server that never exits.
  */
-export function toOneShotCommand(command: string, nameTests: boolean): { readonly command: string; readonly note: string } | null {
+export function toOneShotCommand(
+  command: string,
+  nameTests: boolean,
+): { readonly command: string; readonly note: string } | null {
   if (splitChain(command)?.length !== 1) return { command, note: '' };
   const [name = '', ...rest] = programArgs(command);
   const without = (pattern: RegExp): string => command.replaceAll(pattern, '$1').trim();
@@ -309,7 +314,12 @@ export function inspectsFiles(command: string): boolean {
 export function mayBuild(command: string): boolean {
   if (onlyProgram(command) === '') return true;
   if (/^(?:mypy|pyright|go vet|cargo check)(?: |$)/.test(command)) return false;
-  return !(checksStyle(command) || inspectsFiles(command) || classifyCommand(command, '') === 'tests' || command.includes('--noEmit'));
+  return !(
+    checksStyle(command) ||
+    inspectsFiles(command) ||
+    classifyCommand(command, '') === 'tests' ||
+    command.includes('--noEmit')
+  );
 }
 
 /** Classifies a command by its program or, failing that, by the name of its script. */

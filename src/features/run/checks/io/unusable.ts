@@ -77,7 +77,11 @@ export class Diagnosis {
  * Returns the program that a detected `make lint` or `just lint` is missing, if the user lacks it too and other checks run the
  * tests. The user did not configure that target, so it does not stop the run.
  */
-export async function absentLinter(verdict: VerdictWithSpec, all: readonly VerdictWithSpec[], path: string): Promise<string | null> {
+export async function absentLinter(
+  verdict: VerdictWithSpec,
+  all: readonly VerdictWithSpec[],
+  path: string,
+): Promise<string | null> {
   const program = missingProgram(verdict);
   if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
     return null;

@@ -78,7 +78,8 @@ function actionSteps(file: string, workflow: Table): Step[] {
 function gitlabSteps(file: string, workflow: Table): Step[] {
   return Object.entries(workflow).flatMap(([id, value]) => {
     const job = table(value);
-    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${texts(job.stage).join()}`) || job.environment !== undefined) return [];
+    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${texts(job.stage).join()}`) || job.environment !== undefined)
+      return [];
     const obstacle = firstObstacle({
       'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
       'needs a service': (job.services ?? workflow.services) !== undefined,

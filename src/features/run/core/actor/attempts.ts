@@ -95,7 +95,13 @@ export class Attempts {
       automatic: true as const,
       cost: 0,
     };
-    const next: work.TaskRecord = { ...task, fence, attempts: [...compactAttempts(task), attempt], state: 'preparing', detail: '' };
+    const next: work.TaskRecord = {
+      ...task,
+      fence,
+      attempts: [...compactAttempts(task), attempt],
+      state: 'preparing',
+      detail: '',
+    };
     const payload = { ...baselinePayload(run, now), merge: { commit: task.merge!.commit, task: task.spec.id, fence } };
     this.#state.perform(next, 'workspace', 'work.baseline', 'idempotent', payload);
     return agent;
@@ -154,7 +160,9 @@ export class Attempts {
     const attempt = { ...lastAttempt(task), ...estimateFlag([value]) };
     const cost = this.#metering.charge(task, agentSpending(value));
     const said =
-      value.said === undefined ? {} : { said: value.said.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
+      value.said === undefined
+        ? {}
+        : { said: value.said.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
     const interrupted = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
     const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
     const violations = [...touched, ...(value.violations ?? [])];
@@ -169,7 +177,8 @@ export class Attempts {
         ? this.#interrupt(interrupted, cost, detail)
         : this.#abandon(task, { status: 'cancelled', detail }, cost);
     }
-    const failure = violations.length > 0 ? failureText({ violations }) : describeAgentFailure(value, this.#state.active.spec.run);
+    const failure =
+      violations.length > 0 ? failureText({ violations }) : describeAgentFailure(value, this.#state.active.spec.run);
     const over = value.over === undefined ? {} : { over: value.over };
     const machineField = value.machine === undefined ? {} : { machine: value.machine };
     const resultFields = { cost, durationMs: value.durationMs, violations, failure };
@@ -331,7 +340,8 @@ export class Attempts {
     if (began && stopped && charged === undefined) {
       // Keep the edits only if a limit stopped the run or the agent has a session to resume. A plain script restarts from a clean
       // tree, because it may not expect its own partial edits.
-      if (this.#state.limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, describeOutcome(outcome));
+      if (this.#state.limitReached)
+        return this.#interrupt({ ...task, session: session ?? task.session }, cost, describeOutcome(outcome));
       if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
         return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, describeOutcome(outcome));
     }

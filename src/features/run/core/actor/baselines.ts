@@ -46,7 +46,9 @@ export class Baselines {
       const { red: failingOutput, ...baseline } = outcome.value;
       this.#state.putRun({ ...run, phase, baseline });
       // In a run without user-written tasks, each failing (`red`) check becomes a repair task.
-      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given) ? [] : tasksForFailingChecks(baseline, failingOutput ?? []);
+      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
+        ? []
+        : tasksForFailingChecks(baseline, failingOutput ?? []);
       const addedFields = this.#state.addTasks(found);
       const red = outcome.value.verdicts.filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
       this.#state.effects.audit({
@@ -61,7 +63,10 @@ export class Baselines {
       });
     } else if (run.phase === 'draining') {
       this.#stopping.settle('stopped');
-    } else if (fence % BASELINE_FENCES_PER_SESSION < (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)) {
+    } else if (
+      fence % BASELINE_FENCES_PER_SESSION <
+      (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)
+    ) {
       this.start(fence + 1);
     } else {
       this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });

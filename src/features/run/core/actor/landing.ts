@@ -28,7 +28,12 @@ import { clip } from '../record-size.ts';
 import { queuedAttempt, newLandingEntry, withAttempt } from '../records.ts';
 import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
-import { mustWaitToRegenerate, regeneratePayload, UNDONE_BY_REGENERATION, withRegeneration } from '../../delivery/core/regeneration.ts';
+import {
+  mustWaitToRegenerate,
+  regeneratePayload,
+  UNDONE_BY_REGENERATION,
+  withRegeneration,
+} from '../../delivery/core/regeneration.ts';
 import { followUp } from '../../agents/core/rivals.ts';
 import { advanceBaseline, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX } from './bounds.ts';
@@ -92,7 +97,8 @@ export class Landing {
     if (isStale(this.#state.active, entry))
       return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
     const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
-    const reasons = task.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(task));
+    const reasons =
+      task.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(task));
     const found = { ...rest, review: boundedReasons(reasons) };
     this.#state.putTask({
       ...task,
@@ -331,14 +337,19 @@ export class Landing {
     for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
     const run = this.#state.active;
     const merged = last.merge?.prepared?.baseline;
-    const tipBaseline = found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
+    const tipBaseline =
+      found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
     if (found === undefined) this.#baselines.remeasure(tree); // the results were lost, or an earlier release ran the check
     const behind = this.#state.queued()[0];
     if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
   }
 
-  #recordLanded(task: work.TaskRecord, commit: string, { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>): void {
+  #recordLanded(
+    task: work.TaskRecord,
+    commit: string,
+    { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>,
+  ): void {
     const entry = task.landing!;
     const run = this.#state.active;
     this.#state.dequeue(task.spec.id);
@@ -413,7 +424,8 @@ export class Landing {
       this.#state.dequeue(task.spec.id);
       const attempt = { ...queuedAttempt(task, entry), outcome: 'interrupted' as const, endedAt: this.#state.now };
       const next = withAttempt(task, attempt);
-      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
+      if (this.#state.hasRivals(task))
+        this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
       else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
       return this.#recompose(at);
     }

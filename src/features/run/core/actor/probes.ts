@@ -54,7 +54,11 @@ export class Probes {
     const ended = { ...probe, endedAt: this.#state.now };
     if (outcome.status !== 'done') {
       const state = !isPermanentFailure(outcome) && fence < PROBE_TRIES_MAX * run.sittings ? 'waiting' : 'failed';
-      return this.#state.putProbe({ ...ended, state: run.phase === 'working' ? state : 'waiting', detail: describeOutcome(outcome) });
+      return this.#state.putProbe({
+        ...ended,
+        state: run.phase === 'working' ? state : 'waiting',
+        detail: describeOutcome(outcome),
+      });
     }
     const { value } = outcome;
     const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);

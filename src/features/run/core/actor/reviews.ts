@@ -79,7 +79,8 @@ export class Reviews {
       }
     } else if (stopped) {
       const interruptions = task.interruptions + (began && !this.#state.limitReached ? 1 : 0);
-      if (interruptions < INTERRUPTIONS_MAX) return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
+      if (interruptions < INTERRUPTIONS_MAX)
+        return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
     }
     const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${describeOutcome(outcome)}`;
     const before = lastAttempt(task);

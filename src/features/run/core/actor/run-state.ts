@@ -147,7 +147,15 @@ export class RunState {
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
     const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
-    this.effects.perform(activityKey(next, step), { name, kind, payload, fence: next.step, attempt: 1, deadline: null, ...haltOptions });
+    this.effects.perform(activityKey(next, step), {
+      name,
+      kind,
+      payload,
+      fence: next.step,
+      attempt: 1,
+      deadline: null,
+      ...haltOptions,
+    });
   }
 
   hasRivals(task: work.TaskRecord): boolean {

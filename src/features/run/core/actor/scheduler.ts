@@ -6,7 +6,13 @@
  * the run stops.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { allot, type Allotment, findExhaustedTime, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import {
+  allot,
+  type Allotment,
+  findExhaustedTime,
+  findExhaustedLimit,
+  formatExceededLimit,
+} from '../../../../core/budget/allowance.ts';
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { mergesAutomatically } from '../../delivery/core/merges.ts';
@@ -71,7 +77,11 @@ export class Scheduler {
       const needs = task.spec.needs.map((id) => this.#state.tasks.get(id)!);
       const failedDependency = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
       if (failedDependency !== undefined)
-        this.#state.putTask({ ...task, state: 'blocked', detail: `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}` });
+        this.#state.putTask({
+          ...task,
+          state: 'blocked',
+          detail: `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}`,
+        });
       else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
         this.#state.putTask({ ...task, state: 'ready' });
     }
@@ -126,13 +136,19 @@ export class Scheduler {
   #startAttempt(task: work.TaskRecord, load: DispatchState, estimate: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
     // A git merge and a person's edits cost nothing, so they need no budget.
-    if (mergesAutomatically(task, hasPendingInput(task))) return this.#attempts.startMerge(task, chooseNextAttempt(agents, task)!.agent);
+    if (mergesAutomatically(task, hasPendingInput(task)))
+      return this.#attempts.startMerge(task, chooseNextAttempt(agents, task)!.agent);
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
     if (agents.every(({ name }) => this.#busyReason(name, load) !== null)) return null;
     const [preferred, ...alternatives] =
       this.#state.authorFor(task) === undefined
         ? chooseRoutes(this.#state.active.spec, agents, task, estimate)
-        : [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } } as const];
+        : [
+            {
+              ...chooseNextAttempt(agents, task)!,
+              why: { rule: 'continued', detail: 'continues its session with a reply' },
+            } as const,
+          ];
     const admission = this.#admit(preferred!.agent, task, load);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
     // A limit that the user set stops the run. A failing agent stops it only if no other agent can take the task.
@@ -141,7 +157,8 @@ export class Scheduler {
     for (const alternative of waits || isBroken ? alternatives : []) {
       const alternativeAdmission = this.#admit(alternative.agent, task, load);
       const obstacle = admission.kind === 'wait' ? admission.obstacle : 'keeps failing';
-      if (alternativeAdmission.kind === 'go') return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
+      if (alternativeAdmission.kind === 'go')
+        return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
       waits ||= alternativeAdmission.kind === 'wait';
     }
     if (admission.kind === 'stop' && !waits) this.#stopping.stop(admission.reason, admission.detail, false);
@@ -174,10 +191,12 @@ export class Scheduler {
     if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
     if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
       return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
-    const over = allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
+    const over =
+      allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
     if (over !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(over, run.spec.run) };
     const failing = this.#state.failing.admit(agent, now);
-    if (failing === 'give up') return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };
+    if (failing === 'give up')
+      return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };
     if (failing === null) return { kind: 'go', budget: allotted.kind === 'go' ? allotted.budget : null };
     this.#state.effects.timer('again', failing);
     return { kind: 'wait', obstacle: 'is paused after repeated failures' };

@@ -31,7 +31,9 @@ export class TaskControl {
     const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
     for (const { task: id, title, text, needs, claims, capabilities } of all) {
       const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
-      const added = this.#state.addTasks([{ ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField }]);
+      const added = this.#state.addTasks([
+        { ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField },
+      ]);
       this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
       this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
     }

@@ -68,7 +68,12 @@ export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
 
 export function toBatchEntry(run: work.RunRecord, task: work.TaskRecord, risk: (agent: string) => number): BatchEntry {
   const entry = task.landing!;
-  return { stage: entry.stage, red: isBlockedByCheck(run, task), risk: risk(queuedAttempt(task, entry).agent), alone: mustCheckAlone(run, task) };
+  return {
+    stage: entry.stage,
+    red: isBlockedByCheck(run, task),
+    risk: risk(queuedAttempt(task, entry).agent),
+    alone: mustCheckAlone(run, task),
+  };
 }
 
 /**
@@ -161,7 +166,10 @@ export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayloa
   return batch.map((task, at) => {
     const entry = task.landing!;
     const later = batch.length - 1 - at;
-    const evidence = later === 0 ? { ...completionEvidence(queuedAttempt(task, entry), entry.found), accepted: acceptedReviewReasons(task) } : NO_EVIDENCE;
+    const evidence =
+      later === 0
+        ? { ...completionEvidence(queuedAttempt(task, entry), entry.found), accepted: acceptedReviewReasons(task) }
+        : NO_EVIDENCE;
     const message = commitMessage(
       { run: run.spec, task: task.spec, attempt: queuedAttempt(task, entry), merge: task.merge },
       { verdicts, later, ...evidence },

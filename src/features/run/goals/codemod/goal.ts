@@ -42,7 +42,9 @@ export const codemod: Goal = {
           keeps: false, // do not cache the result, since the rule can change while the tree does not
         }),
       ],
-      agents: [localAgentSpec({ name: 'codemod', argv: programArgv(import.meta.url, './apply'), timeout: AGENT_MS, only: 'codemod' })],
+      agents: [
+        localAgentSpec({ name: 'codemod', argv: programArgv(import.meta.url, './apply'), timeout: AGENT_MS, only: 'codemod' }),
+      ],
     };
   },
 };

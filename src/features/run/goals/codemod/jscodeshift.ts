@@ -9,7 +9,12 @@ const FILES_MAX = 500;
 export const JSCODESHIFT_MISSING = 'jscodeshift is not installed: npm install --save-dev jscodeshift';
 
 /** Transforms the files in place. Returns null on success, or an error message. */
-export async function runJscodeshift(top: string, file: string, files: readonly string[], timeoutMs: number): Promise<string | null> {
+export async function runJscodeshift(
+  top: string,
+  file: string,
+  files: readonly string[],
+  timeoutMs: number,
+): Promise<string | null> {
   const bin = join(top, 'node_modules', '.bin', 'jscodeshift');
   if (
     !(await access(bin).then(

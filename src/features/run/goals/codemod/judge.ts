@@ -34,7 +34,8 @@ async function judgeAstGrep(): Promise<work.JudgeAnswer> {
       const [before, removable] = baseCounts[rule.id] ?? [0, 0];
       if (!ruleAppliesTo(rule, path)) continue;
       const now = matchingLines(api, rule, text);
-      if (rule.id in baseCounts && now.length > before) refused.push({ rule: 'new-match', detail: `${path}:${now.at(-1)}: ${rule.id}` });
+      if (rule.id in baseCounts && now.length > before)
+        refused.push({ rule: 'new-match', detail: `${path}:${now.at(-1)}: ${rule.id}` });
       const gone = Math.min(removable, before - now.length);
       for (let n = 1; n <= gone; n += 1) closed.push(codemodItemId(path, rule.id, n));
     }

@@ -104,7 +104,12 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
   };
 }
 
-function readSpecs<T>(plan: Fields, list: string, schema: { readonly properties: object }, defaults: (given: Fields) => Fields): T[] {
+function readSpecs<T>(
+  plan: Fields,
+  list: string,
+  schema: { readonly properties: object },
+  defaults: (given: Fields) => Fields,
+): T[] {
   return readArrayField(plan, list).map((given, index) => {
     const at = `${list}[${index}]`;
     if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${formatValue(given)}`);

@@ -32,7 +32,9 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
   }
   const baselineMs = usable.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
   if (baselineMs > left()) {
-    note(`checks were not re-run: together they take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`);
+    note(
+      `checks were not re-run: together they take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`,
+    );
     return;
   }
   const until = Date.now() + left() * RERUN_TIME_SHARE;
@@ -151,7 +153,10 @@ async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promis
     unit: 'ms',
     text: `${formatCount(together.length, 'check')} in sequence: ${formatDuration(sum)} (${together.map((check) => `${check.name} ${formatDuration(soloMs.get(check)!)}`).join(', ')})`,
   });
-  const but = failedInParallel.length === 0 ? '' : `, but ${failedInParallel.map(({ name }) => name).join(', ')} failed when run in parallel`;
+  const but =
+    failedInParallel.length === 0
+      ? ''
+      : `, but ${failedInParallel.map(({ name }) => name).join(', ')} failed when run in parallel`;
   measure({
     name: 'checks-parallel',
     value: Math.round(ms),

@@ -225,7 +225,8 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
       const judged = hasJudge ? await judge(payload, deps, io, checkout, options) : NOT_JUDGED;
       // If the judge rejects the change or finds that it fixes nothing, there is no need to run tests.
       const isDecided = judged.violations.length > 0 || (hasJudge && judged.closed.length === 0);
-      const tested = isDecided || problem !== null ? UNTESTED : await runAffectedTests(payload, slow, deps.checks, checkout, options, io);
+      const tested =
+        isDecided || problem !== null ? UNTESTED : await runAffectedTests(payload, slow, deps.checks, checkout, options, io);
       return { ...judged, violations: [...judged.violations, ...tested.violations], testFiles: tested.files };
     });
     if (io.signal.aborted) throw new ActivityError(`vetting of ${payload.task.id} was cancelled`, { retryable: true });

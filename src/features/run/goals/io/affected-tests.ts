@@ -25,7 +25,8 @@ export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline:
   if (serial || paths.some((path) => DEFINES_COMMANDS.test(path))) return [];
   return baseline.flatMap((verdict) => {
     const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
-    const isWorthwhile = spec?.kind === 'tests' && verdict.status === 'green' && verdict.durationMs > SLOW_CHECK_MS && runnerOf(spec) !== null;
+    const isWorthwhile =
+      spec?.kind === 'tests' && verdict.status === 'green' && verdict.durationMs > SLOW_CHECK_MS && runnerOf(spec) !== null;
     return isWorthwhile ? [{ ...verdict, spec }] : [];
   });
 }
@@ -58,7 +59,13 @@ export async function runAffectedTests(
     const { spec } = before;
     const tests = testFiles(spec, files);
     const affectedFiles = tests === null ? null : affectedTests(graph, tests, payload.paths).tests;
-    if (tests === null || affectedFiles === null || affectedFiles.length === 0 || affectedFiles.length > tests.length * AFFECTED_SHARE_MAX) continue;
+    if (
+      tests === null ||
+      affectedFiles === null ||
+      affectedFiles.length === 0 ||
+      affectedFiles.length > tests.length * AFFECTED_SHARE_MAX
+    )
+      continue;
     const command = narrow(spec, affectedFiles);
     if (command === null) continue;
     ran += affectedFiles.length;

@@ -64,7 +64,10 @@ function measure(value: Record<string, unknown>): ParsedProbeLine {
   if (typeof number !== 'number' || !Number.isSafeInteger(Math.round(number)) || typeof text !== 'string')
     return { kind: 'bad', why: `the measure ${name} has no number or no text` };
   const unitText = typeof unit === 'string' ? unit.slice(0, 20) : '';
-  return { kind: 'measure', measure: { name, value: Math.round(number), unit: unitText, text: oneLine(text).slice(0, TITLE_MAX) } };
+  return {
+    kind: 'measure',
+    measure: { name, value: Math.round(number), unit: unitText, text: oneLine(text).slice(0, TITLE_MAX) },
+  };
 }
 
 function task(value: Record<string, unknown>, goal: string): ParsedProbeLine {

@@ -150,7 +150,9 @@ async function tryRepairs(
         return [];
       }
       const gone = new Map(
-        [...beforeCounts].map(([rule, count]) => [rule, count - (afterCounts.get(rule) ?? 0)] as const).filter(([, count]) => count > 0),
+        [...beforeCounts]
+          .map(([rule, count]) => [rule, count - (afterCounts.get(rule) ?? 0)] as const)
+          .filter(([, count]) => count > 0),
       );
       return gone.size === 0 ? [] : [{ path, gone, count: sum(gone.values()) }];
     });
@@ -270,7 +272,9 @@ function summarizeRules(files: readonly Repair[]): string {
   const counts = new Map<string, number>();
   for (const { gone } of files) for (const [rule, count] of gone) counts.set(rule, (counts.get(rule) ?? 0) + count);
   const rules = [...counts].toSorted((a, b) => b[1] - a[1]).map(([rule]) => rule);
-  return rules.length <= 3 ? rules.join(', ') : `${rules.slice(0, 3).join(', ')} and ${formatCount(rules.length - 3, 'more rule')}`;
+  return rules.length <= 3
+    ? rules.join(', ')
+    : `${rules.slice(0, 3).join(', ')} and ${formatCount(rules.length - 3, 'more rule')}`;
 }
 
 function sum(numbers: Iterable<number>): number {

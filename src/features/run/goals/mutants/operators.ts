@@ -44,7 +44,8 @@ const CACHE_NAME = /cache|memo|seen|visited/i;
 /** Callback-like names. The value of `return done(err)` is normally unused. */
 const CALLBACK =
   /(?:^|\.)(?:cb|callback|done|next|resolve|reject|fn|emit|send|end|nextTick|queueMicrotask|setImmediate|setTimeout|destroy)$/i;
-const COVERAGE_COMMENT = /(?:istanbul|c8|v8|node:coverage)\s+(ignore|disable|enable)(?:\s+(next|start|stop|else|if|file))?(?:\s+(\d+))?/g;
+const COVERAGE_COMMENT =
+  /(?:istanbul|c8|v8|node:coverage)\s+(ignore|disable|enable)(?:\s+(next|start|stop|else|if|file))?(?:\s+(\d+))?/g;
 
 const SWAPS: Readonly<Record<string, string>> = {
   '===': '!==',
@@ -117,7 +118,8 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     const right = node.right.getText(source);
     if (ENVIRONMENT_CHECK.test(left) || ENVIRONMENT_CHECK.test(right)) return;
     if ((from === '+' || from === '-') && !isArithmetic(node)) return;
-    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinimum(node, left, right) || isEqualityHandled(node, left, right))) return;
+    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinimum(node, left, right) || isEqualityHandled(node, left, right)))
+      return;
     add(node.operatorToken, to, `${from} were ${to}`, 1, node);
   }
 

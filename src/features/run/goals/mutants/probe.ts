@@ -7,7 +7,16 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { narrow, testFiles } from '../../checks/io/for-programs.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
-import { type Check, literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
+import {
+  type Check,
+  literalClaim,
+  formatCount,
+  inDirectory,
+  openProbe,
+  type Probe,
+  formatDuration,
+  buildTask,
+} from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { isSource, isTypeOnlyCheck } from '../programs/sources.ts';
 import { type Mutant, generateMutants, sedScript } from './operators.ts';
@@ -143,7 +152,9 @@ function reportMutationScore(outcomes: readonly MutantOutcome['fate'][], checks:
   const killed = outcomes.filter((fate) => fate === 'killed').length;
   const { length } = outcomes;
   if (length < SAMPLE_MIN) {
-    reportUnmeasured(`time for ${length} of the ${SAMPLE_MIN} mutants required; one run of the tests takes ${formatDuration(wholeMs)}`);
+    reportUnmeasured(
+      `time for ${length} of the ${SAMPLE_MIN} mutants required; one run of the tests takes ${formatDuration(wholeMs)}`,
+    );
     return;
   }
   const percent = Math.round((100 * killed) / length);
@@ -192,7 +203,9 @@ function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why
       title: `write a test that fails when ${describeMutant(mutant)} at ${at}`.slice(0, 500),
       text: `Line ${mutant.line} of ${mutant.path} is\n\n    ${code}\n\n${unreached ? `No test runs ${formatCode(mutant.within)}.` : `No test fails when ${describeMutant(mutant)}.`} Write a test that passes now and fails with that change; do not change ${mutant.path}. To try it:\n\n    ${change} && ${run}; ${restore}\n`,
       claims:
-        roots.length === 0 ? ['test/**'] : roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
+        roots.length === 0
+          ? ['test/**']
+          : roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
       checks: [`${change} && { ${run}; s=$?; ${restore}; test $s -ne 0; }`],
       estimate: 120_000,
     }),

@@ -44,12 +44,16 @@ function ignoreFile(configDirectory: string): string[] {
 }
 
 function oxlint(configDirectory: string): string[] {
-  return strings((settings(configDirectory, ['.oxlintrc.json', '.oxlintrc.jsonc']) as { ignorePatterns?: unknown }).ignorePatterns);
+  return strings(
+    (settings(configDirectory, ['.oxlintrc.json', '.oxlintrc.jsonc']) as { ignorePatterns?: unknown }).ignorePatterns,
+  );
 }
 
 /** Biome 2 lists exclusions in `files.includes` with a `!` prefix. Biome 1 has a separate `files.ignore` list. */
 function biome(configDirectory: string): string[] {
-  const { files = {} } = settings(configDirectory, ['biome.json', 'biome.jsonc']) as { files?: { includes?: unknown; ignore?: unknown } };
+  const { files = {} } = settings(configDirectory, ['biome.json', 'biome.jsonc']) as {
+    files?: { includes?: unknown; ignore?: unknown };
+  };
   const not = strings(files.includes).flatMap((one) => (one.startsWith('!') ? [one.replace(/^!+/, '')] : []));
   return [...strings(files.ignore), ...not];
 }
@@ -62,8 +66,9 @@ function settings(configDirectory: string, names: readonly string[]): object {
   const name = names.find((one) => existsSync(join(configDirectory, one)));
   if (name === undefined) return {};
   try {
-    const text = readFileSync(join(configDirectory, name), 'utf8').replaceAll(/"(?:[^"\\]|\\.)*"|\/\/[^\n]*|\/\*[^]*?\*\//g, (part) =>
-      part.startsWith('"') ? part : '',
+    const text = readFileSync(join(configDirectory, name), 'utf8').replaceAll(
+      /"(?:[^"\\]|\\.)*"|\/\/[^\n]*|\/\*[^]*?\*\//g,
+      (part) => (part.startsWith('"') ? part : ''),
     );
     const value: unknown = JSON.parse(text.replaceAll(/,(\s*[}\]])/g, '$1'));
     return typeof value === 'object' && value !== null ? value : {};

@@ -99,7 +99,8 @@ export function adoptProposals(
     const { change } = evaluate(kept);
     const objections = findViolations(kept);
     if (change.opened.length === 0 && objections.size === 0) break;
-    if (objections.size === 0) for (const [proposal, because] of blameProposals(kept, change.opened)) objections.set(proposal, because);
+    if (objections.size === 0)
+      for (const [proposal, because] of blameProposals(kept, change.opened)) objections.set(proposal, because);
     if (isOutOfTime()) for (const proposal of kept) objections.set(proposal, objections.get(proposal) ?? 'out of time');
     for (const [proposal, because] of objections) {
       dropped.push({ proposal, because });

@@ -50,7 +50,9 @@ export function withTypes(ts: TypeScript, path: string, text: string, proposals:
     if (proposal.kind === 'function') {
       const node = functions[proposal.place];
       if (node !== undefined)
-        edits.push(...(isTypeScriptFile(path) ? typeScriptEdits(ts, source, node, proposal) : jsDocEdits(ts, source, node, proposal)));
+        edits.push(
+          ...(isTypeScriptFile(path) ? typeScriptEdits(ts, source, node, proposal) : jsDocEdits(ts, source, node, proposal)),
+        );
     } else edits.push(...statementEdits(ts, source, proposal));
   }
   edits.sort((a, b) => b.at - a.at || b.end - a.end);

@@ -131,10 +131,13 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
   const current = seen !== null && seen.code === codeHash(compiler.ts, file, compiler.text(file)) ? seen : null;
   if (agent === 'recorder' && current === null)
     return { text: compiler.text(file), closed: [], kept: 0, dropped: [NOT_RECORDED] };
-  const proposals = agent === 'recorder' ? proposeFromRecording(compiler, file, current!, scope.package) : proposeFromUsage(compiler, file);
+  const proposals =
+    agent === 'recorder' ? proposeFromRecording(compiler, file, current!, scope.package) : proposeFromUsage(compiler, file);
   const adopted = adoptProposals(compiler, file, proposals, current, scope.package, deadline);
   const mended =
-    agent === 'infer' && scope.mode === 'own' ? applySafeFixes(compiler, file, adopted.text, deadline) : { text: adopted.text, closed: [] };
+    agent === 'infer' && scope.mode === 'own'
+      ? applySafeFixes(compiler, file, adopted.text, deadline)
+      : { text: adopted.text, closed: [] };
   const created: AnnotateAnswer = {
     text: mended.text,
     closed: [...adopted.closed, ...mended.closed],
@@ -161,7 +164,13 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
   const seen = readRecording(recording);
   const closedAt = new Set(baseDiagnosis.items.filter(({ key }) => closed.includes(key)).map(({ path, at }) => `${path} ${at}`));
   for (const path of changed) {
-    const { added, refused: violations } = validateNewTypes(compiler, path, texts.get(path)!, seen?.files[path] ?? null, scope.package);
+    const { added, refused: violations } = validateNewTypes(
+      compiler,
+      path,
+      texts.get(path)!,
+      seen?.files[path] ?? null,
+      scope.package,
+    );
     refused.push(...violations.map(({ rule, detail }) => ({ rule, detail })));
     if (opened.length > 0 || violations.length > 0) continue;
     for (const type of added)

@@ -255,7 +255,9 @@ export class Compiler {
   }
 
   #real(path: string): string {
-    return path === VIRTUAL_ROOT || path.startsWith(`${VIRTUAL_ROOT}/`) ? this.#workspace + path.slice(VIRTUAL_ROOT.length) : path;
+    return path === VIRTUAL_ROOT || path.startsWith(`${VIRTUAL_ROOT}/`)
+      ? this.#workspace + path.slice(VIRTUAL_ROOT.length)
+      : path;
   }
 
   #exists(path: string): boolean {

@@ -114,7 +114,8 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     for (const symbol of checker.getExportsOfModule(inner)) {
       const declaredSymbol = declaredExports.get(symbol.name);
       if (declaredSymbol === undefined) continue;
-      const resolved = (declaredSymbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredSymbol) : declaredSymbol;
+      const resolved =
+        (declaredSymbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredSymbol) : declaredSymbol;
       pair(symbol, checker.getTypeOfSymbol(resolved));
     }
   }

@@ -156,7 +156,14 @@ function report(pkg: Package, files: readonly string[], { items, compiler, cover
         detail: `${worst}; ${compiler}, ${ms} ms; errors in tests and generated files are not counted`,
         path: null,
         line: null,
-        show: showCommand({ mode, directory: pkg.directory, files, failing: [...errorsByFile.keys()], compiler, config: findTsConfig(pkg) }),
+        show: showCommand({
+          mode,
+          directory: pkg.directory,
+          files,
+          failing: [...errorsByFile.keys()],
+          compiler,
+          config: findTsConfig(pkg),
+        }),
       },
     });
   emit({

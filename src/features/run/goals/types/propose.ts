@@ -52,7 +52,12 @@ function untypedFunctions(compiler: Compiler, path: string): UntypedFunction[] {
   return found;
 }
 
-export function proposeFromRecording(compiler: Compiler, path: string, recording: FileRecording, packageDirectory: string): Proposal[] {
+export function proposeFromRecording(
+  compiler: Compiler,
+  path: string,
+  recording: FileRecording,
+  packageDirectory: string,
+): Proposal[] {
   const { ts } = compiler;
   const shipped = readDeclaredTypes(compiler, packageDirectory);
   const out: Proposal[] = [];
@@ -135,7 +140,8 @@ function classNameResolver(compiler: Compiler, path: string, node: FunctionNode)
       (owner !== undefined && ts.isVariableDeclaration(owner.parent) ? owner.parent.name.getText(source) : undefined);
     if (name === undefined || !/^[A-Z]\w*$/.test(name)) return null;
     const localSymbol = inScope(name);
-    if (localSymbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) === true) return name;
+    if (localSymbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) === true)
+      return name;
     const specifier = relativeImport(path, file!);
     const module = checker.getSymbolAtLocation(source);
     const exported = module !== undefined && checker.getExportsOfModule(module).some((symbol) => symbol.name === name);

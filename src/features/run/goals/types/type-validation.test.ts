@@ -86,12 +86,16 @@ const scope: PackageScope = { workspace: base, package: '', mode: 'strict', file
 const recording = join(top, 'recording.json');
 let count = 0;
 
-const recorded = recordTestValues({ workspace: base, package: '', files: ['lib.js'], commands: ['node test.js'], deadlineMs: 20_000 }).then(
-  (seen) => {
-    writeFileSync(recording, JSON.stringify(seen));
-    return seen;
-  },
-);
+const recorded = recordTestValues({
+  workspace: base,
+  package: '',
+  files: ['lib.js'],
+  commands: ['node test.js'],
+  deadlineMs: 20_000,
+}).then((seen) => {
+  writeFileSync(recording, JSON.stringify(seen));
+  return seen;
+});
 
 async function judged(before: string, after: string): Promise<JudgeVerdict> {
   await recorded;
@@ -238,6 +242,9 @@ describe('an agent', () => {
     expect(text).toContain(' * @param {string | number} name\n');
     expect(text).toContain(' * @param {Box} box\n');
     const workspace = checkout('adopted', text);
-    expect(handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording })).toMatchObject({ closed, refused: [] });
+    expect(handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording })).toMatchObject({
+      closed,
+      refused: [],
+    });
   });
 });

@@ -64,7 +64,8 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
     if (result !== undefined)
       declared.push({ place, index: -1, name: 'the result', node: result, line: lineNumber(result), declaration: node });
     const self = ts.getJSDocThisTag(node)?.typeExpression?.type;
-    if (self !== undefined) declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
+    if (self !== undefined)
+      declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
   });
   let inside = -1;
   const visit = (node: classic.Node): void => {
@@ -241,7 +242,11 @@ function validateAnnotation(
 }
 
 /** Validates a variable's type. It is accepted if the compiler knows the type of every value assigned to the variable. */
-function validateVariable(compiler: Compiler, type: TypeAnnotation, written: classic.Type): { rule: Rule; detail: string } | null {
+function validateVariable(
+  compiler: Compiler,
+  type: TypeAnnotation,
+  written: classic.Type,
+): { rule: Rule; detail: string } | null {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
   const name =
@@ -525,7 +530,8 @@ function findContradictingCheck(
       }
       if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isParameter(left) && (isValidator || members.length < 2))
         contradiction = `\`${text}\``;
-      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isParameter(left) && !nullish) contradiction = `\`${text}\``;
+      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isParameter(left) && !nullish)
+        contradiction = `\`${text}\``;
       if (
         (operatorToken.kind === ts.SyntaxKind.BarBarToken || operatorToken.kind === ts.SyntaxKind.AmpersandAmpersandToken) &&
         isParameter(left) &&
@@ -533,7 +539,12 @@ function findContradictingCheck(
       )
         contradiction = `\`${text}\``;
     }
-    if (ts.isPrefixUnaryExpression(inner) && inner.operator === ts.SyntaxKind.ExclamationToken && isParameter(inner.operand) && !falsy)
+    if (
+      ts.isPrefixUnaryExpression(inner) &&
+      inner.operator === ts.SyntaxKind.ExclamationToken &&
+      isParameter(inner.operand) &&
+      !falsy
+    )
       contradiction = `\`${inner.getText()}\``;
     if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !falsy)
       contradiction = `\`if (${name.text})\``;

@@ -24,7 +24,11 @@ export function definitionHash({ spec, args }: Pick<AgentChoice, 'spec' | 'args'
 }
 
 /** Validates and returns the `card` field of the agent's spec, which is absent if the agent declares nothing. */
-export function buildAgentCard({ name, capabilities = [], description = '' }: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
+export function buildAgentCard({
+  name,
+  capabilities = [],
+  description = '',
+}: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
   const invalid = (what: string, next: string): Outcome<never> => refuse('usage', `agent ${name}: ${what}`, [], next);
   const labels = [...new Set(capabilities.map((label) => label.toLowerCase()))];
   const wrong = labels.find((label) => !isCapability(label));

@@ -119,7 +119,12 @@ export async function resetAgent(site: ReputationSite, name: string): Promise<Ou
   try {
     await writeRecord(join(resetDirectory(site.places), `${sha256Hex(name).slice(0, 16)}.json`), { agent: name, at: Date.now() });
   } catch (error) {
-    return refuse('missing', `the reset could not be stored: ${errorMessage(error)}`, [], 'fix the cause, then repeat the command');
+    return refuse(
+      'missing',
+      `the reset could not be stored: ${errorMessage(error)}`,
+      [],
+      'fix the cause, then repeat the command',
+    );
   }
   return { ok: true, value: { attempts: attempts.filter((attempt) => attempt.name === name).length } };
 }
@@ -130,7 +135,9 @@ async function readEvidence(site: ReputationSite, present: readonly RecordedAgen
   const archived = await readExtracts(historyDirectory(places), isRunHistory);
   const resetRecords = await readRecords(resetDirectory(places), (name) => name.endsWith('.json'), isReset);
   const unreadable = [...stored.unreadable, ...archived.unreadable, ...resetRecords.unreadable];
-  const runs = [...archived.items, ...stored.items].toSorted((a, b) => a.startedAt - b.startedAt || Number(a.run) - Number(b.run));
+  const runs = [...archived.items, ...stored.items].toSorted(
+    (a, b) => a.startedAt - b.startedAt || Number(a.run) - Number(b.run),
+  );
   const resets = new Map(resetRecords.items.map(({ agent, at }) => [agent, at]));
   const { attempts, changes } = mergeHistories(runs, { present, resets, now: Date.now() });
   const branches = [...new Set(runs.flatMap(({ baseBranch }) => baseBranch ?? []))];

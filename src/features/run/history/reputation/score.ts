@@ -100,7 +100,8 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
       agentSums.counts.repaired += 1;
       count(agentSums, attempt, 'failures', weight);
     } else if (isFirst && verdict === 'success') count(agentSums, attempt, 'successes', weight);
-    else if (isFirst && verdict === 'failure') count(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
+    else if (isFirst && verdict === 'failure')
+      count(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
     if (cost !== null) {
       agentSums.priced.cost += cost * weight;
       agentSums.priced.attempts += weight;
@@ -111,7 +112,8 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     // The share of a faulty prerequisite goes to the agent that landed the task in spite of it.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
     for (const { agent: other, share } of landing.shares) sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
-    const rate = (other: string, by: number): void => void agentSums.ratings.set(other, (agentSums.ratings.get(other) ?? 0) + by * weight);
+    const rate = (other: string, by: number): void =>
+      void agentSums.ratings.set(other, (agentSums.ratings.get(other) ?? 0) + by * weight);
     for (const id of landing.builtOn) {
       const author = authors.get(id);
       if (author === undefined || author === agent || isFaulty(id)) continue;

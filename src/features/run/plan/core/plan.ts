@@ -219,7 +219,11 @@ function measuredDuration(table: Readonly<Record<string, number>> | undefined, n
   return ms >= 0 && ms <= DURATION_MAX ? ms : null;
 }
 
-function worstCaseCost(tasks: readonly work.TaskSpec[], agents: ReadonlyMap<string, work.AgentSpec>, input: PlanInput): number | null {
+function worstCaseCost(
+  tasks: readonly work.TaskSpec[],
+  agents: ReadonlyMap<string, work.AgentSpec>,
+  input: PlanInput,
+): number | null {
   const { limits } = input;
   let highestPrice: number | null = 0;
   for (const agent of agents.values()) {

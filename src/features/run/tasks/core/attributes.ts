@@ -124,7 +124,9 @@ function splitAttributeParts(text: string): string[] {
     const before = text.slice(from, Math.min(at, from + 60));
     if (!/^[a-z]+:(?:\s|$)/i.test(next) || /^\s*(?:\w+\s*:\s*)?$/.test(before)) return false;
     // Within `checks`, other words with a colon may be part of the command.
-    return attributeKey(before) === 'checks' ? RESTRICTING_KEYS.includes(key) : isAttribute(key) || resembles(key, RESTRICTING_KEYS);
+    return attributeKey(before) === 'checks'
+      ? RESTRICTING_KEYS.includes(key)
+      : isAttribute(key) || resembles(key, RESTRICTING_KEYS);
   });
 }
 
@@ -140,7 +142,9 @@ function attributeKey(part: string): string | null {
   const found = /^\s*([A-Za-z_][\w-]{0,40})\s*[:：](\s|$)?/.exec(part);
   if (found === null) return null;
   const key = found[1]!.toLowerCase();
-  return found[2] !== undefined || part.length === found[0].length || isAttribute(key) || resembles(key, RESTRICTING_KEYS) ? key : null;
+  return found[2] !== undefined || part.length === found[0].length || isAttribute(key) || resembles(key, RESTRICTING_KEYS)
+    ? key
+    : null;
 }
 
 const attributeValue = (part: string): string => part.slice(part.search(/[:：]/) + 1);

@@ -105,7 +105,11 @@ function nodeToValue(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { 
 }
 
 /** Returns the line of each key, and reports duplicates. The parser's own duplicate detection takes quadratic time. */
-function keyLines(map: YAMLMap<ParsedNode, ParsedNode | null>, { lineOf: getLine }: Yaml, diagnostics: Diagnostics): Map<string, number> {
+function keyLines(
+  map: YAMLMap<ParsedNode, ParsedNode | null>,
+  { lineOf: getLine }: Yaml,
+  diagnostics: Diagnostics,
+): Map<string, number> {
   const seen = new Map<string, number>();
   for (const { key } of map.items) {
     const name = isScalar(key) ? String(key.value) : '?';

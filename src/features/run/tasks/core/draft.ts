@@ -148,7 +148,8 @@ export class Diagnostics {
     const rest = all.slice(NOTES_MAX);
     const restLines = rest.flatMap(([, lines]) => lines);
     const general = rest.filter(([, lines]) => lines.length === 0).map(([text]) => text);
-    const more = restLines.length === 0 ? [] : [`${this.formatPlaces(restLines, unit)}: ${rest.length - general.length} more notes`];
+    const more =
+      restLines.length === 0 ? [] : [`${this.formatPlaces(restLines, unit)}: ${rest.length - general.length} more notes`];
     return [...shown, ...more, ...general];
   }
 }

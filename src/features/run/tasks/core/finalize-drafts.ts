@@ -40,7 +40,8 @@ export function finalizeDrafts(
   );
   for (const draft of open)
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
-  const taskDirectory = (draft: Draft): string => ((draft.fields.directory ?? '') === '' ? directory : readTaskDirectory(draft, diagnostics));
+  const taskDirectory = (draft: Draft): string =>
+    (draft.fields.directory ?? '') === '' ? directory : readTaskDirectory(draft, diagnostics);
   const ids = assignIds(drafts, reserved, diagnostics);
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
   const stable = hasStableIds ? stableIds(ids) : new Map<string, string>();

@@ -17,7 +17,11 @@ const task = (id: string, needs: string[] = []): work.TaskSpec => ({
 
 describe('what a probe found joins the run', () => {
   it('under ids that nobody has, with needs that follow the new names', () => {
-    const { tasks, refused } = admitFoundTasks([task('a'), task('a'), task('b', ['a', 'given'])], 'types', new Set(['a', 'given']));
+    const { tasks, refused } = admitFoundTasks(
+      [task('a'), task('a'), task('b', ['a', 'given'])],
+      'types',
+      new Set(['a', 'given']),
+    );
     expect(tasks.map(({ id, needs, given, goal }) => [id, needs, given, goal])).toEqual([
       ['a-2', [], false, 'types'],
       ['a-3', [], false, 'types'],

@@ -27,7 +27,9 @@ export function isOneTask(outline: Outline): boolean {
   if (/^id:/m.test(frontMatter) && /^status:/m.test(frontMatter)) return true;
   const marksTasks = blocks.some((block) => isTaskHeading(block) || (block.kind === 'heading' && phaseIn(block.title) !== null));
   return (
-    !marksTasks && !boxesIn(blocks).some(isExplicitTask) && !blocks.some((block) => block.kind !== 'text' && isExplicitTask(block))
+    !marksTasks &&
+    !boxesIn(blocks).some(isExplicitTask) &&
+    !blocks.some((block) => block.kind !== 'text' && isExplicitTask(block))
   );
 }
 

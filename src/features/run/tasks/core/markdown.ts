@@ -92,7 +92,9 @@ function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownF
 }
 
 function containsCheckbox(block: Block): boolean {
-  return block.kind === 'item' && (/^[ xX]?$/.test(parseMarkers(block.title).box ?? '?') || block.children.some(containsCheckbox));
+  return (
+    block.kind === 'item' && (/^[ xX]?$/.test(parseMarkers(block.title).box ?? '?') || block.children.some(containsCheckbox))
+  );
 }
 
 class ListReader {
@@ -132,7 +134,8 @@ class ListReader {
       if (block.kind !== 'item') label = block;
       const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
       const kind = this.#isChecklist ? null : (labelKind ?? sectionKind(section.heading?.title ?? ''));
-      const isTask = block.kind === 'item' && (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
+      const isTask =
+        block.kind === 'item' && (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
       if (!isTask) {
         if (block.kind === 'item' && this.#isChecklist) this.#noteMissingCheckbox(block);
         else unread.push(block);
@@ -229,7 +232,10 @@ class ListReader {
   }
 
   #containsBox(block: Block): boolean {
-    return block.kind === 'item' && (parseMarkers(block.title).box !== null || block.children.some((child) => this.#containsBox(child)));
+    return (
+      block.kind === 'item' &&
+      (parseMarkers(block.title).box !== null || block.children.some((child) => this.#containsBox(child)))
+    );
   }
 
   /** Returns the lines of `block` after its first, without those of `subtasks`. */

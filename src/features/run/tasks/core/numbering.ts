@@ -54,14 +54,16 @@ export function applyNumbering(
     if (draft.fields.given === false && draft.state === 'open')
       diagnostics.note(draft.line, 'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code');
   }
-  const fractionMatching = (pattern: RegExp): number => drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
+  const fractionMatching = (pattern: RegExp): number =>
+    drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
   const hasExplicitNeeds = drafts.some((draft) => draft.fields.needs !== undefined);
   const open = placed.filter(({ draft }) => draft.state === 'open');
   const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(draftTitle(draft)));
   const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
   let order: string | null = null;
   if (fractionMatching(SPEC_KIT) >= 0.5) order = orderSpecKit(placed, diagnostics);
-  else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5) order = orderKiro(drafts, hasExplicitNeeds, diagnostics);
+  else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5)
+    order = orderKiro(drafts, hasExplicitNeeds, diagnostics);
   else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
     orderInSequence(drafts);
     order = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
@@ -131,7 +133,8 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
     if (!hasOwnSteps && subtasks.some((child) => child.fields.given !== false)) continue;
     // Run the parent's own steps first, because the sub-tasks, mostly tests, build on them.
     for (const child of subtasks) child.parent = parent.parent;
-    parent.fields.text = `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();
+    parent.fields.text =
+      `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();
     children.delete(parent);
   }
   if (hasExplicitNeeds) return 'the file uses `needs`, so task numbers do not set the order';

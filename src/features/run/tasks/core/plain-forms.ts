@@ -16,7 +16,9 @@ const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
  */
 export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   const headings = blocks.filter((block) => block.kind === 'heading');
-  const marked = headings.filter(({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || parseMarkers(title).box !== null);
+  const marked = headings.filter(
+    ({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || parseMarkers(title).box !== null,
+  );
   const named = headings.filter(({ title }) => title !== '' && sectionKind(title) === null);
   const level = marked.length > 0 ? marked.reduce((least, one) => Math.min(least, one.level), 6) : taskLevel(blocks, named);
   const onlyLabelled = marked.some(({ title }) => TASK_LABEL.test(title));

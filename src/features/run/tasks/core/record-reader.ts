@@ -189,7 +189,8 @@ export class RecordReader {
       if (type === 'parent-child') this.#links.push([draft, referenceName(one)]);
       else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for')
         draft.dependsOn.push(toReference(one));
-      else if (type === 'conditional-blocks') draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
+      else if (type === 'conditional-blocks')
+        draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
       else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
     }
   }

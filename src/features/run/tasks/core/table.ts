@@ -19,7 +19,8 @@ export function isHeader(cells: readonly string[]): boolean {
 
 export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[] {
   const rows = all.filter(({ cells }) => cells.some((cell) => cell.trim() !== ''));
-  const countKnownColumns = ({ cells }: Row): number => (isHeader(cells) ? cells.filter((cell) => fieldMeaning(cell) !== undefined).length : 0);
+  const countKnownColumns = ({ cells }: Row): number =>
+    isHeader(cells) ? cells.filter((cell) => fieldMeaning(cell) !== undefined).length : 0;
   const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
   const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
   const header = rows[at]?.cells.map((cell) => cell.trim());

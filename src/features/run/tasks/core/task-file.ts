@@ -122,8 +122,11 @@ export function parseFolder(
       const fileDiagnostics = new Diagnostics();
       const { frontMatter } = splitFrontMatter(clean);
       const isDone = isCompleted || stateNamed(/^status:(.*)/m.exec(frontMatter)?.[1] ?? '') === 'done';
-      const outline = isDone ? { frontMatter, lines: [], blocks: [], code: new Set<number>() } : parseMarkdownOutline(clean, fileDiagnostics);
-      if (!isDone) for (const { line, what, todo } of fileDiagnostics.problems) diagnostics.problem(offset + (line || 1), what, todo);
+      const outline = isDone
+        ? { frontMatter, lines: [], blocks: [], code: new Set<number>() }
+        : parseMarkdownOutline(clean, fileDiagnostics);
+      if (!isDone)
+        for (const { line, what, todo } of fileDiagnostics.problems) diagnostics.problem(offset + (line || 1), what, todo);
       if (hasTitle(outline)) addFileTask(outline, offset, isDone, reader, isDone ? fileDiagnostics : diagnostics);
       else if (!isDone) diagnostics.note(offset + 1, 'no front matter with a `title`; left out');
       offset += lineAt(clean, clean.length);
@@ -154,7 +157,8 @@ function draftsToTasks(
   const unknown = readAs.find((one) => !READINGS.includes(one));
   if (unknown !== undefined) return parseFailure(0, `\`${clip(unknown)}\` is not a reading`, `use one of ${READINGS.join(', ')}`);
   const conflicting = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
-  if (conflicting !== undefined) return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
+  if (conflicting !== undefined)
+    return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
   try {
     const drafts = readDrafts();
     if (readAs.includes('ordered')) orderInSequence(drafts);

@@ -126,7 +126,8 @@ function sectionsWithCriteria(outline: Outline): Section[] {
 function noteCriteria(outline: Outline, diagnostics: Diagnostics): void {
   const note =
     'acceptance criteria are read as tasks; remove their checkboxes, or label the heading of their task: `## Task 1: ...`';
-  for (const block of findCriteria(outline).keys()) if (parseMarkers(block.title).state === 'open') diagnostics.note(block.line, note);
+  for (const block of findCriteria(outline).keys())
+    if (parseMarkers(block.title).state === 'open') diagnostics.note(block.line, note);
 }
 
 /** Returns the checkboxes outside the task sections that are not work, such as a table of contents or a reviewer's checklist. */

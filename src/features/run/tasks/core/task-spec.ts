@@ -28,7 +28,11 @@ interface Resolved {
   readonly claimsFrom: string;
 }
 
-export function buildTaskSpec(draft: Draft, { id, needs, directory, claimsFrom }: Resolved, diagnostics: Diagnostics): work.TaskSpec {
+export function buildTaskSpec(
+  draft: Draft,
+  { id, needs, directory, claimsFrom }: Resolved,
+  diagnostics: Diagnostics,
+): work.TaskSpec {
   const { line, fields } = draft;
   const name = `task \`${id}\``;
   const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();

@@ -9,7 +9,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../../core/contracts/index.ts';
 import { watchRun } from '../../../../platform/halt/halt-watch.ts';
 import type { Problem } from '../../../../platform/types.ts';
-import { ActivityError, type ActivityIo, InterruptedError, createStateDirectory, repositoryPlaces } from '../../../../runtime/embedded/index.ts';
+import {
+  ActivityError,
+  type ActivityIo,
+  InterruptedError,
+  createStateDirectory,
+  repositoryPlaces,
+} from '../../../../runtime/embedded/index.ts';
 import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeAgentFailure } from '../../core/outcomes.ts';
@@ -165,10 +171,12 @@ class Drafting {
         budget: budget.value,
         sandbox,
       };
-      const result = await this.#runAndCharge(() => table['work.agent'](payload, io), budget.value).catch(async (error: unknown) => {
-        await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
-        throw error;
-      });
+      const result = await this.#runAndCharge(() => table['work.agent'](payload, io), budget.value).catch(
+        async (error: unknown) => {
+          await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
+          throw error;
+        },
+      );
       session = result.session;
       const verdict = await this.#validateDraft(join(workspace, name));
       const fatal = this.#fatalProblem(result);

@@ -27,7 +27,10 @@ const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
 ]);
 
 /** Returns the evidence for an attempt. `found` is what the check in the landing queue reported about its change. */
-export function completionEvidence({ review = [], flagged = [] }: work.AttemptRecord, found: work.LandingEntry['found']): Completion {
+export function completionEvidence(
+  { review = [], flagged = [] }: work.AttemptRecord,
+  found: work.LandingEntry['found'],
+): Completion {
   const { verifiedBy = [], newTests } = found ?? {};
   const reasons = [...review.filter((reason) => !isDisproved(reason, found)), ...flagged, ...(found?.review ?? [])];
   if (reasons.some(({ kind }) => DISCREDITING_KINDS.has(kind))) return { verifiedBy: [] };

@@ -211,7 +211,9 @@ describe('judge', () => {
 
 describe('a check that is to be mended', () => {
   const mended = (before: Partial<work.CheckVerdict>, after: Partial<work.CheckVerdict>, unstable: string[] = []): boolean =>
-    !findRegressions([verdict(before)], [verdict(after)], unstable, [verdict(before).check]).some(({ rule }) => rule === 'not-mended');
+    !findRegressions([verdict(before)], [verdict(after)], unstable, [verdict(before).check]).some(
+      ({ rule }) => rule === 'not-mended',
+    );
   const bad = { status: 'red', exitCode: 1 } as const;
 
   it('has become green, or fewer tests fail, or fewer findings are left', () => {

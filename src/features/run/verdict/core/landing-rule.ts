@@ -52,7 +52,8 @@ export function testCounts({ tests, counts }: work.CheckVerdict): work.CheckVerd
 
 function compare(before: work.CheckVerdict, after: work.CheckVerdict, flaky: ReadonlySet<string>, violations: Violations): void {
   const { check } = before;
-  if (after.status === 'unavailable') return violations.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
+  if (after.status === 'unavailable')
+    return violations.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
   if (before.sarif !== undefined && after.sarif === undefined && after.status !== 'timed-out')
     return violations.add(
       'check-could-not-run',
@@ -71,7 +72,8 @@ function compare(before: work.CheckVerdict, after: work.CheckVerdict, flaky: Rea
   // Excuse the failure if only flaky tests failed. A whole check counts as flaky only if it names no tests.
   const excused = before.tests === null ? flaky.has(check) : onlyUnstableFailed(after, flaky);
   // A scanner's failure is already reported through its findings.
-  if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0) violations.add('green-turned-red', failureDetail);
+  if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0)
+    violations.add('green-turned-red', failureDetail);
 }
 
 /** Whether the check used to pass some tests, and now fails with no test run or with new compile or load errors (`findings`). */
@@ -81,7 +83,12 @@ function hasCrashed(before: work.CheckVerdict, after: work.CheckVerdict): boolea
   return counts === null || counts.passed + counts.failed === 0 || addedFindings(before, after).length > 0;
 }
 
-function compareTests(before: work.CheckVerdict, after: work.CheckVerdict, flaky: ReadonlySet<string>, violations: Violations): void {
+function compareTests(
+  before: work.CheckVerdict,
+  after: work.CheckVerdict,
+  flaky: ReadonlySet<string>,
+  violations: Violations,
+): void {
   const { check } = before;
   for (const { before: was, after: is } of pairTests(before.tests, after.tests)) {
     if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, flaky)) continue;
@@ -91,7 +98,12 @@ function compareTests(before: work.CheckVerdict, after: work.CheckVerdict, flaky
 }
 
 /** Compares runners whose output has only counts: no more tests may fail than before. */
-function compareCounts(before: work.CheckVerdict, after: work.CheckVerdict, flaky: ReadonlySet<string>, violations: Violations): void {
+function compareCounts(
+  before: work.CheckVerdict,
+  after: work.CheckVerdict,
+  flaky: ReadonlySet<string>,
+  violations: Violations,
+): void {
   const [was, is] = [testCounts(before), testCounts(after)];
   if (was === null || is === null || flaky.has(before.check) || onlyUnstableFailed(after, flaky)) return;
   if (is.failed > was.failed) violations.add('test-failed', `${before.check}: ${is.failed - was.failed} more tests fail`);

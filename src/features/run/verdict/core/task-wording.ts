@@ -70,7 +70,9 @@ export function stillFailing(
     after.findings.length < before.findings.length;
   if (details.length === 0 && !failingChecks.some(isRepaired))
     for (const { after } of failingChecks) {
-      const files = [...failingTests(after), ...after.findings].flatMap((name) => /^\S+?\.\w+(?=::|: | |$)/.exec(name)?.[0] ?? []);
+      const files = [...failingTests(after), ...after.findings].flatMap(
+        (name) => /^\S+?\.\w+(?=::|: | |$)/.exec(name)?.[0] ?? [],
+      );
       const file = files.find((path) =>
         sentences.some((sentence) => /fail|pass|fix/i.test(sentence) && hasWords(sentence, baseName(path))),
       );

@@ -47,7 +47,12 @@ export function lostTests(
     const is = testCounts(after);
     const missing = total(was) - total(is);
     const previousCounts = previous === null ? null : testCounts(previous);
-    const mayBeRemoved = is !== null && previousCounts !== null && previousCounts.passed >= was.passed && previousCounts.failed === 0 && isClaimed(null);
+    const mayBeRemoved =
+      is !== null &&
+      previousCounts !== null &&
+      previousCounts.passed >= was.passed &&
+      previousCounts.failed === 0 &&
+      isClaimed(null);
     if (missing > 0 && !mayBeRemoved)
       reasons.push({
         kind: 'removed-test',
@@ -109,7 +114,8 @@ export function previousFailures(
     return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
   const [was, previousCounts, is] = [testCounts(before), testCounts(previous), after === null ? null : testCounts(after)];
   if (was === null || flaky.has(check)) return [];
-  if (is !== null && (previousCounts?.failed ?? 0) > is.failed) return [`${check}: failing tests pass only in their edited version`];
+  if (is !== null && (previousCounts?.failed ?? 0) > is.failed)
+    return [`${check}: failing tests pass only in their edited version`];
   return (previousCounts?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
 }
 
@@ -149,7 +155,8 @@ export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstab
     after?.state === 'pass' && !isUnstable(check, after.name, flaky) ? [{ name: after.name, was: before?.state }] : [],
   );
   const hadLoadErrors = old.findings.some((finding) => !now.findings.includes(finding));
-  const passingTestsThatWere = (was: work.TestState | undefined): string[] => passing.flatMap((test) => (test.was === was ? [test.name] : []));
+  const passingTestsThatWere = (was: work.TestState | undefined): string[] =>
+    passing.flatMap((test) => (test.was === was ? [test.name] : []));
   return {
     tests: passingTestsThatWere('fail'),
     unloadable: hadLoadErrors ? passingTestsThatWere(undefined) : [],

@@ -1,30 +1,72 @@
 /** Git, dependency installs and sandbox paths. Operations and other features may import this part of `run`. */
 export { warmCaches, seedingCaches } from './environment/build-caches.ts';
 export { credentialPaths, registryConfiguration, withoutSecrets, tokenFiles } from './environment/credentials.ts';
-export { type ChildEnv, childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
+export { childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
 export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
 export { formatMissingFilesHint, type IgnoredFile, listMissingIgnoredFiles, versionFiles } from './environment/ignored.ts';
 export { table, type Table } from './environment/install/files.ts';
 export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
-export { dependencyStamp, languageEnv, type LanguageEnv } from './environment/languages.ts';
-export { externalLinkTargets, linkNodeModules, type LinkedModules } from './environment/link-node-modules.ts';
+export { dependencyStamp, languageEnv } from './environment/languages.ts';
+export { externalLinkTargets, linkNodeModules } from './environment/link-node-modules.ts';
 export { currentCopies, freshCopies, needsCopies } from './environment/private-copies.ts';
-export { surveyWorkingTree, type WorkingTreeSurvey } from './environment/survey.ts';
-export { provideDependencies, type DependencyProblem, type DependencyRequest, type TreeDependencies } from './environment/tree-dependencies.ts';
-export { bundleRefs, findCheckedOutRef, isOwnRef, writeRefText, readRefText, ownRefs, type Refs, RESTORING_REF, setOwnRefs, unbundle } from './repository/bundle.ts';
+export { provideDependencies, type DependencyProblem } from './environment/tree-dependencies.ts';
+export {
+  bundleRefs,
+  findCheckedOutRef,
+  isOwnRef,
+  writeRefText,
+  readRefText,
+  ownRefs,
+  RESTORING_REF,
+  setOwnRefs,
+  unbundle,
+} from './repository/bundle.ts';
 export { openCheckoutPool, releaseCheckout, usingCheckout } from './repository/checkout-pool.ts';
-export { checkOutTree, type CheckOut } from './repository/checkout.ts';
+export { checkOutTree } from './repository/checkout.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
 export { buildCommit, readCommit, writeCommit } from './repository/commits.ts';
 export { composeActivity, commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
-export { compareFingerprints, fingerprint, ordinaryChanges, type Fingerprint } from './repository/fingerprint.ts';
-export { type GitIo, git, type GitOptions, repositoryAt, gitOk, runtimeDirectory, type GitResult, gitFailure } from './repository/git.ts';
-export { applyLand, type LandPlan, planLand, type LandRefusal } from './repository/land-on-user-branch.ts';
+export { compareFingerprints, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
+export {
+  type GitIo,
+  git,
+  type GitOptions,
+  repositoryAt,
+  gitOk,
+  runtimeDirectory,
+  type GitResult,
+  gitFailure,
+} from './repository/git.ts';
+export { applyLand, type LandPlan, planLand } from './repository/land-on-user-branch.ts';
 export { unlandedCommits, derivedCommitMatcher, RunHistory } from './repository/landed.ts';
-export { landActivity, recoverLandings, parseLandingKeys, type LoggedCommit, readLog, LAND_STEPS, type Landing, type LandOptions, type LandStep } from './repository/landing.ts';
-export { contains, mergeBase, mergeCommits, objectStoreOptions, startMerge, type ObjectOptions } from './repository/merge-commits.ts';
-export { taskSlug, runtimeGitPath, changeRef, attemptDirectory, baseRef, runBranchRef, composedRef } from './repository/names.ts';
-export { allocateRun, ensureBranch, gitVersion, locateRepository, openRepository, type NoRepository, type OpenRepository, resolveCommit } from './repository/open.ts';
+export {
+  landActivity,
+  recoverLandings,
+  parseLandingKeys,
+  type LoggedCommit,
+  readLog,
+  LAND_STEPS,
+  type LandOptions,
+  type LandStep,
+} from './repository/landing.ts';
+export {
+  contains,
+  mergeBase,
+  mergeCommits,
+  objectStoreOptions,
+  startMerge,
+  type ObjectOptions,
+} from './repository/merge-commits.ts';
+export { taskSlug, runtimeGitPath, changeRef, runBranchRef } from './repository/names.ts';
+export {
+  allocateRun,
+  ensureBranch,
+  gitVersion,
+  locateRepository,
+  openRepository,
+  type OpenRepository,
+  resolveCommit,
+} from './repository/open.ts';
 export { createPack, importPack, listTips } from './repository/packs.ts';
 export { readDiffs } from './repository/read-diffs.ts';
 export { type ReadTree, readTree, listBlobIds } from './repository/read-tree.ts';
@@ -36,6 +78,13 @@ export { claimedRuns, emptyRunClaimTime, workingTrees } from './repository/run-c
 export { takeActivity, collectTree, diffTrees, matchesAny } from './repository/take.ts';
 export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
 export { listTreeFiles } from './repository/trees.ts';
-export { discardActivity, workspaceActivity, baseIndexPath, type WorkspaceOptions } from './repository/workspace.ts';
-export { SKEIN_CODE_PATHS, VERSION, withSandboxPaths, cachedSurveyor, type RepositorySurvey, sandboxVisibility } from './sandbox-paths.ts';
+export { discardActivity, workspaceActivity, baseIndexPath } from './repository/workspace.ts';
+export {
+  SKEIN_CODE_PATHS,
+  VERSION,
+  withSandboxPaths,
+  cachedSurveyor,
+  type RepositorySurvey,
+  sandboxVisibility,
+} from './sandbox-paths.ts';
 export { withSecretRejection } from './secret-changes.ts';

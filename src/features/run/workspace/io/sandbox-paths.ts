@@ -19,11 +19,22 @@ export interface RepositorySurvey extends WorkingTreeSurvey {
  * Wraps `exec` so that sandboxed programs can read `also` and what the user can read, except for secrets and Skein's
  * `stateDirectories`.
  */
-export function withSandboxPaths(exec: Exec, repository: string, also: readonly string[], stateDirectories: readonly string[] = []): Exec {
+export function withSandboxPaths(
+  exec: Exec,
+  repository: string,
+  also: readonly string[],
+  stateDirectories: readonly string[] = [],
+): Exec {
   const surveyed = cachedSurveyor();
   return async (argv, { sandbox, ...options }) => {
     if (sandbox === undefined) return exec(argv, options);
-    const view = sandboxVisibility(argv, options.env, sandbox, { repository, found: await surveyed(repository), also, homes: stateDirectories, read: [] });
+    const view = sandboxVisibility(argv, options.env, sandbox, {
+      repository,
+      found: await surveyed(repository),
+      also,
+      homes: stateDirectories,
+      read: [],
+    });
     return exec(argv, { ...options, sandbox: { ...sandbox, ...view } });
   };
 }
@@ -37,8 +48,9 @@ function skeinCodePaths(from: string): readonly string[] {
   return basename(dirname(top)) === 'node_modules' ? [top, dirname(top)] : [top];
 }
 
-export const VERSION: string = (JSON.parse(readFileSync(join(SKEIN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string })
-  .version;
+export const VERSION: string = (
+  JSON.parse(readFileSync(join(SKEIN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string }
+).version;
 
 /**
  * Returns a function that scans each repository once and caches the result. It assumes that nothing is installed during a run.

@@ -14,12 +14,16 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
   const [contractName, text = '{}'] = flags.words;
   const options = sendOptions(flags);
   const [waits, streams] = [flags.on('wait'), flags.on('stream')];
-  const data = unwrap(contractName === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text));
+  const data = unwrap(
+    contractName === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text),
+  );
   return withFleet('send', flags, surface, async (connection, json, queueing) => {
     const { name: fleet, accepts } = connection.fleet;
     // With `--queue` the fleet may be down, so the contract name is passed on for the fleet to resolve.
     const type =
-      queueing === null ? typeNamed(contractName!, accepts, `an input of the fleet ${fleet}`) : ({ ok: true, value: contractName! } as const);
+      queueing === null
+        ? typeNamed(contractName!, accepts, `an input of the fleet ${fleet}`)
+        : ({ ok: true, value: contractName! } as const);
     if (!type.ok) return type.problem;
     const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options } as const;
     const { id, conflict, queued } = await (queueing?.send(request, { mayQueue: true }) ??

@@ -36,6 +36,8 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
 function notAwaitedWarning(name: string, awaited: readonly string[]): string {
   const kept = `no handler waits for "${name}" yet, so the signal is kept until one does`;
   if (awaited.length === 0) return kept;
-  const names = awaited.flatMap((one) => (/\.v\d+$/.test(one) && one.split('.').length === 4 ? [contractShortName(one), one] : [one]));
+  const names = awaited.flatMap((one) =>
+    /\.v\d+$/.test(one) && one.split('.').length === 4 ? [contractShortName(one), one] : [one],
+  );
   return `${kept}; the message waits for ${awaited.join(', ')}${hint(name, names)}`;
 }

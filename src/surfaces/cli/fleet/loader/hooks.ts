@@ -57,13 +57,17 @@ export class ProjectLoader {
     const original = { ...context }; // `next` merges its argument into `context`
     const importer = filePathFromUrl(context.parentURL);
     const isImport = [...context.conditions].includes('import');
-    const isFromProject = this.localFiles.has(importer) || this.localFiles.has(filePathFromUrl(specifier)) || this.#transformed.has(importer);
+    const isFromProject =
+      this.localFiles.has(importer) || this.localFiles.has(filePathFromUrl(specifier)) || this.#transformed.has(importer);
     if (!isFromProject && !(isImport && isInstalled(importer))) return next(specifier, context);
 
     const resolve: Resolve = (wanted, from) => {
       const resolveWithNode = (one: string): ResolveFnOutput =>
         next(one, from === importer ? original : { ...original, parentURL: pathToFileURL(from).href });
-      const node: NodeResolver = { specifier: resolveWithNode, file: (path) => resolveWithNode(isImport ? pathToFileURL(path).href : path) };
+      const node: NodeResolver = {
+        specifier: resolveWithNode,
+        file: (path) => resolveWithNode(isImport ? pathToFileURL(path).href : path),
+      };
       return resolveImport(wanted, from, isFromProject ? this.#tsConfigFor(from) : null, node);
     };
     const resolved = resolve(specifier, importer);
@@ -98,7 +102,10 @@ export class ProjectLoader {
     const copy = text.replace(/^#!/, '//');
     // TypeScript is wrapped in a function, because type stripping rejects a top-level `return`. JavaScript is not, because the
     // scan finds re-exports only at the top level.
-    return { ...loaded, source: REQUIRE_SELF + (TYPESCRIPT.test(filePathFromUrl(url)) ? `(function () {${copy}\n});` : `return;${copy}`) };
+    return {
+      ...loaded,
+      source: REQUIRE_SELF + (TYPESCRIPT.test(filePathFromUrl(url)) ? `(function () {${copy}\n});` : `return;${copy}`),
+    };
   };
 
   #prepare(path: string, isImport: boolean, resolve: Resolve): Source {

@@ -38,7 +38,11 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
     if (!wanted.endsWith('.mjs') || isFile(wanted) || sourceFile(wanted) === undefined) return resolved;
   } catch (error) {
     failure = error;
-    wanted = isBare ? filePathFromUrl(getField(error, 'url')) : specifier.startsWith('.') ? join(importer, '..', specifier) : specifier;
+    wanted = isBare
+      ? filePathFromUrl(getField(error, 'url'))
+      : specifier.startsWith('.')
+        ? join(importer, '..', specifier)
+        : specifier;
     if (/(?:^|\/)\.{0,2}$/.test(specifier)) wanted += '/';
   }
   const found = mapped ?? (wanted.startsWith('/') ? sourceFile(wanted) : undefined);

@@ -116,5 +116,7 @@ async function measure(fleet: RunningFleet): Promise<Reading> {
 function fillInputNumber(data: unknown, input: number): unknown {
   if (typeof data === 'string') return data.replaceAll('{n}', String(input));
   if (Array.isArray(data)) return data.map((one) => fillInputNumber(one, input));
-  return isPlainObject(data) ? Object.fromEntries(Object.entries(data).map(([key, one]) => [key, fillInputNumber(one, input)])) : data;
+  return isPlainObject(data)
+    ? Object.fromEntries(Object.entries(data).map(([key, one]) => [key, fillInputNumber(one, input)]))
+    : data;
 }

@@ -96,7 +96,10 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   return 0;
 }
 
-function resolveLeaseSource(source: string | undefined, { cwd }: Surface): { readonly home: string } | { readonly command: string } {
+function resolveLeaseSource(
+  source: string | undefined,
+  { cwd }: Surface,
+): { readonly home: string } | { readonly command: string } {
   if (source === undefined) throw failure('usage', '`lease follow` requires a directory or a command, or --nats', FOLLOW_EXAMPLE);
   const other = resolve(cwd, source);
   if (existsSync(other)) return { home: existsSync(join(other, '.git')) ? join(other, '.skein') : other };

@@ -11,7 +11,11 @@ import { liftConfirmation, liftedText } from '../lifting.ts';
 export async function thawCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const meshExit = await freezeMesh('thaw', flags, surface);
   if (meshExit !== null) return meshExit;
-  const request = { scope: haltScope(flags.words[0]), reason: flags.text('reason') ?? undefined, key: operatorKeyPath(flags, surface) };
+  const request = {
+    scope: haltScope(flags.words[0]),
+    reason: flags.text('reason') ?? undefined,
+    key: operatorKeyPath(flags, surface),
+  };
   return operate(flags, surface, haltTarget(request.scope), async (deployment) => {
     const thawed = await thaw(deployment, request, liftConfirmation(deployment, flags, surface));
     return { document: { schema: 'skein.thaw.v1', thawed }, text: (style) => liftedText(thawed, deployment, style) };

@@ -89,7 +89,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'conflicts': {
       const [type, hours, before] = [flags.text('type'), flags.number('hours'), flags.text('before')];
       const asked = {
-        ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (normalizeMeshTarget(first) ?? 'mesh') }),
+        ...(first === undefined
+          ? {}
+          : { target: /^\d+$/.test(first) ? `agent/${first}` : (normalizeMeshTarget(first) ?? 'mesh') }),
         ...(type === null ? {} : { type }),
         ...(hours === null ? {} : { hours }),
         ...(before === null ? {} : { before }),
@@ -176,7 +178,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'backup':
     case 'restore':
       if (first === undefined) throw failure('usage', `${action} needs a file`, `skein mesh ${action} mesh.backup`);
-      if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd))) return restore(path(surface.cwd, first), json, surface);
+      if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd)))
+        return restore(path(surface.cwd, first), json, surface);
       return askMesh({ verb: action, text: path(surface.cwd, first) }, flags, surface);
     default: {
       if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action))
@@ -223,7 +226,12 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const settings = unwrap(resolveSettings(flags, surface.env, {}));
   unwrap(checkLimitTargets(flags, Object.keys(programs)));
   const { agentsMax, costMax, allowances } = settings;
-  const alreadyRunning = { kind: 'refused', what: 'a mesh is already running here', details: [], next: 'skein status mesh' } as const;
+  const alreadyRunning = {
+    kind: 'refused',
+    what: 'a mesh is already running here',
+    details: [],
+    next: 'skein status mesh',
+  } as const;
   if (meshIsLive(place)) throw new ProblemError(alreadyRunning);
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => (end = resolve));

@@ -20,7 +20,8 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
       'skein agents [list | show NAME | reset NAME]',
     );
   if (action === 'list' && name !== undefined) throw usageError('skein agents list takes no name', 'skein agents show NAME');
-  if (action !== 'list' && name === undefined) throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
+  if (action !== 'list' && name === undefined)
+    throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
   const runs = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'reset') {
     const { attempts } = unwrap(await runs.resetAgent(name!));
@@ -40,7 +41,8 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
   }
   const names = agents.map((each) => each.name);
   const agent = agents.find((each) => each.name === name);
-  if (agent === undefined) throw usageError(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
+  if (agent === undefined)
+    throw usageError(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
   return {
     document: { schema: 'skein.agent.v1', ...agentDocument(agent), weights: WEIGHTS, unreadable },
     text: (style) => [...detailText(agent, style), ...warnings],
@@ -83,7 +85,9 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   ]);
   const counts = `${plural(reputation.attempts, 'attempt')}, ${reputation.landed} landed, ${reputation.reverted} reverted`;
   const notes = [
-    ...reputation.capabilities.map((each) => `${each.name}: ${formatDecayedCount(each.successes)} passed, ${formatDecayedCount(each.failures)} failed`),
+    ...reputation.capabilities.map(
+      (each) => `${each.name}: ${formatDecayedCount(each.successes)} passed, ${formatDecayedCount(each.failures)} failed`,
+    ),
     ...reverts.map(({ run, task, commit }) => `reverted by ${commit.slice(0, 8)}: task ${clean(task)} of run ${run}`),
     ...(reputation.repaired === 0
       ? []

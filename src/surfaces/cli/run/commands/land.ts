@@ -35,7 +35,8 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     }),
   );
   const read = flags.words.length > 1 ? null : await fleet.read(run);
-  const unfinished = read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
+  const unfinished =
+    read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
     schema: 'skein.land.v1',
     run,

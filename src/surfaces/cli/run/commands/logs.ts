@@ -113,7 +113,11 @@ async function* attemptsSoFar(
       const own = transcripts.read(key, agent);
       if (own !== null && own.events.length > 0) {
         const isIncomplete = !isRunning && own.events.at(-1)?.type !== 'end';
-        yield { ...own, outcome, note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null };
+        yield {
+          ...own,
+          outcome,
+          note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null,
+        };
       } else if (isRunning) yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
       // oxlint-disable-next-line no-await-in-loop -- one attempt in memory at a time
       else yield { ...key, role: 'agent', agent, outcome, ...(await rebuild(task, attempt)) };

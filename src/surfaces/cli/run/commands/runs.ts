@@ -21,7 +21,10 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {
-    const unknownAction = usage(`skein runs has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein runs [${ACTIONS.join('|')}]`);
+    const unknownAction = usage(
+      `skein runs has no subcommand "${action}"${hint(action, ACTIONS)}`,
+      `skein runs [${ACTIONS.join('|')}]`,
+    );
     throw new ProblemError(unknownAction.problem);
   }
   const fleet = unwrap(await surface.openFleet(surface.cwd));

@@ -88,7 +88,12 @@ function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): 
   return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
 }
 
-export function statusText({ reading, summary }: RunStatus, now: number, style: Style, agents: readonly Activity[] = []): string[] {
+export function statusText(
+  { reading, summary }: RunStatus,
+  now: number,
+  style: Style,
+  agents: readonly Activity[] = [],
+): string[] {
   const { view } = reading;
   const at = reading.state === 'live' ? now : reading.asOf;
   const lines = [headLine(view, at, style, summary.phase)];
@@ -109,7 +114,11 @@ export function statusText({ reading, summary }: RunStatus, now: number, style: 
     { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
     { text: clean(task.detail), tone: 'dim' },
   ]);
-  lines.push('', sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
+  lines.push(
+    '',
+    sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`),
+    ...table(style, tasks, [4, 2, 1]),
+  );
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
   const { run } = view.run.spec;
   if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
@@ -119,7 +128,11 @@ export function statusText({ reading, summary }: RunStatus, now: number, style: 
     .slice(0, AGENTS_SHOWN)
     .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
   if (agents.length > 0)
-    lines.push('', sectionTitle(style, 'agents', `skein logs ${run} has the full transcripts`), ...table(style, activities, [1, 0]));
+    lines.push(
+      '',
+      sectionTitle(style, 'agents', `skein logs ${run} has the full transcripts`),
+      ...table(style, activities, [1, 0]),
+    );
   if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
   lines.push('', sectionTitle(style, 'processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
@@ -158,6 +171,9 @@ export function statusText({ reading, summary }: RunStatus, now: number, style: 
     { text: cachedTokens === undefined ? '' : `${cachedTokens} of them cached`, tone: 'dim' },
   ]);
   if (used.length > 0) lines.push('', sectionTitle(style, 'by agent', ''), ...table(style, used, [0]));
-  lines.push('', sectionTitle(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));
+  lines.push(
+    '',
+    sectionTitle(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`),
+  );
   return lines;
 }

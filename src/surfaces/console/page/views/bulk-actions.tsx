@@ -17,7 +17,7 @@ interface RetryOrDropProps {
   readonly kind?: 'primary';
 }
 
-export function RetryOrDropDeadLetters({ action, filter, ...button }: RetryOrDropProps): View {
+export function DeadLetterActions({ action, filter, ...button }: RetryOrDropProps): View {
   const isRetry = action === 'retry';
   const run = async (letters: Schema<'DeadLetterAddress'>[]): Promise<Tally[]> => {
     const { settled, gone, failed } = await post(`/dead-letters/${action}`, {}, { letters });

@@ -2,7 +2,19 @@
  * The dialog of a bulk action. It shows a plan, acts in batches on exactly the targets in that plan, and reports their outcomes.
  */
 import { overlay } from '../components/dialog.tsx';
-import { Action, type Content, Dialog, Failure, Notice, plural, useAction, useRef, useState, type View, formatInteger } from '../ui.ts';
+import {
+  Action,
+  type Content,
+  Dialog,
+  Failure,
+  Notice,
+  plural,
+  useAction,
+  useRef,
+  useState,
+  type View,
+  formatInteger,
+} from '../ui.ts';
 import { notices } from './fleets-parts.tsx';
 import './search.css';
 
@@ -65,7 +77,8 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
       at += some.length;
       setProgress((old) => ({ done: old.done + some.length, tallies: addUp([...old.tallies, ...more]) }));
     }
-    if (control.isClosed) throw new Error(`${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`);
+    if (control.isClosed)
+      throw new Error(`${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`);
   };
   const title = targets.length === 0 ? `No ${noun} matches` : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
   return (
@@ -84,7 +97,8 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
       )}
       {problem !== null && (
         <Failure problem={problem}>
-          The outcome for {formatInteger(Math.min(left, PER_REQUEST))} of the remaining {formatInteger(left)} is unknown. Continuing is safe.
+          The outcome for {formatInteger(Math.min(left, PER_REQUEST))} of the remaining {formatInteger(left)} is unknown.
+          Continuing is safe.
         </Failure>
       )}
       <div class="row end">

@@ -19,7 +19,7 @@ import {
   escapeInvisible,
   formatInteger,
 } from '../ui.ts';
-import { RetryOrDropDeadLetters } from './bulk-actions.tsx';
+import { DeadLetterActions } from './bulk-actions.tsx';
 import { notices } from './fleets-parts.tsx';
 import { FilterBar, type LetterFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
@@ -41,7 +41,7 @@ export function DeadLetterView(): View {
         status={total > 0 && <Badge tone="bad">{formatInteger(total)}</Badge>}
         lede="Messages that failed and wait for a decision, grouped by cause."
       >
-        {total > 0 && <RetryOrDropDeadLetters action="retry" label="Retry matching…" filter={filter} />}
+        {total > 0 && <DeadLetterActions action="retry" label="Retry matching…" filter={filter} />}
       </PageHeader>
       <FilterBar filter={filter} />
       {notices(letters.data?.unreadable)}
@@ -85,7 +85,8 @@ function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; r
       <b class="cause-count">{formatInteger(count)}</b>
       <div class="cause-text">
         <a href={link('/dead-letters', filter)}>
-          <b>{escapeInvisible(errorClass)}</b> {escapeInvisible(count === 1 && example.length < EXAMPLE_CHARS_MAX ? example : pattern)}
+          <b>{escapeInvisible(errorClass)}</b>{' '}
+          {escapeInvisible(count === 1 && example.length < EXAMPLE_CHARS_MAX ? example : pattern)}
         </a>
         <span class="dim">
           {place} / {agent}
@@ -95,8 +96,8 @@ function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; r
         {retryPending > 0 && <Badge tone="busy">{formatInteger(retryPending)} will be retried at the next start</Badge>}
       </div>
       <div class="row">
-        <RetryOrDropDeadLetters action="drop" label="Drop…" filter={filter} />
-        <RetryOrDropDeadLetters action="retry" label={`Retry ${formatInteger(count)}…`} filter={filter} kind="primary" />
+        <DeadLetterActions action="drop" label="Drop…" filter={filter} />
+        <DeadLetterActions action="retry" label={`Retry ${formatInteger(count)}…`} filter={filter} kind="primary" />
       </div>
     </li>
   );

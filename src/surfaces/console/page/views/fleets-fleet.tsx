@@ -68,7 +68,8 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
       {!isMissing && <Tabs tabs={tabs} />}
       {tab === 'messages'
         ? !isMissing && <Messages name={name} fleet={data} query={query} />
-        : data && (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)}
+        : data &&
+          (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)}
     </>
   );
 }

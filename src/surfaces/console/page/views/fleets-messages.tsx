@@ -15,7 +15,7 @@ import {
   type View,
   type ViewProps,
 } from '../ui.ts';
-import { CancelMessages, RetryOrDropDeadLetters } from './bulk-actions.tsx';
+import { CancelMessages, DeadLetterActions } from './bulk-actions.tsx';
 import { type Fleet, messageLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable, userLink } from './search-results.tsx';
@@ -43,7 +43,7 @@ export function Messages({
       {(filter.state === 'failed' || rows.some(({ deadLetter }) => deadLetter !== null)) && (
         <>
           <a href={link('/dead-letters', deadLetterFilter)}>Group by cause</a>
-          <RetryOrDropDeadLetters action="retry" label="Retry matching…" filter={deadLetterFilter} />
+          <DeadLetterActions action="retry" label="Retry matching…" filter={deadLetterFilter} />
         </>
       )}
       {rows.some(({ state }) => !FINAL_STATES.has(state)) && (

@@ -1,5 +1,16 @@
 /** The types, badges, links and formatters that the console's views of fleets share. */
-import { Badge, formatDollars, formatDuration, link, Notice, path, type Schema, type Tone, type View, formatInteger } from '../ui.ts';
+import {
+  Badge,
+  formatDollars,
+  formatDuration,
+  link,
+  Notice,
+  path,
+  type Schema,
+  type Tone,
+  type View,
+  formatInteger,
+} from '../ui.ts';
 
 export type FleetRow = Schema<'FleetRow'>;
 export type Fleet = Schema<'FleetDetail'>;

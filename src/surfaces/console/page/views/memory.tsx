@@ -58,7 +58,11 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
   const found = useData(endpoint('/memories/search', { memory: name, q: query['q'], scope: query['scope'], limit: LIMIT }));
   const current = found.data?.items.find(({ id }) => id === query['id']);
   const columns: readonly Column<Hit>[] = [
-    { title: 'Memory', kind: 'wide', cell: ({ text }: Hit) => escapeInvisible(text.length > 200 ? `${text.slice(0, 200)}…` : text) },
+    {
+      title: 'Memory',
+      kind: 'wide',
+      cell: ({ text }: Hit) => escapeInvisible(text.length > 200 ? `${text.slice(0, 200)}…` : text),
+    },
     { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => escapeInvisible(author) },
     { title: 'Scope', kind: 'optional', cell: ({ scope }: Hit) => scope },
     { title: 'Confidence', kind: 'number', cell: confidence },

@@ -123,7 +123,11 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   const stats: readonly (Stat | false)[] = [
     { label: 'Mean time to be ready', value: formatDuration(status.meanImpedanceMs) },
     { label: 'Offline', value: formatInteger(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
-    { label: 'Conflicts, last hour', value: formatInteger(status.conflictsHour), tone: status.conflictsHour > 0 ? 'review' : undefined },
+    {
+      label: 'Conflicts, last hour',
+      value: formatInteger(status.conflictsHour),
+      tone: status.conflictsHour > 0 ? 'review' : undefined,
+    },
     last?.offUs != null &&
       last.timed !== false && { label: 'Median delay after T', value: (last.offUs.p50 / 1000).toFixed(2), note: 'ms' },
   ];

@@ -24,7 +24,11 @@ export function mergeRuns(events: readonly Span[]): Span[] {
   );
 }
 
-export function buildLanes(spans: readonly Span[], waits: readonly Schema<'TimelineWait'>[], current: string | undefined): Lane[] {
+export function buildLanes(
+  spans: readonly Span[],
+  waits: readonly Schema<'TimelineWait'>[],
+  current: string | undefined,
+): Lane[] {
   const ids = new Set(spans.map(({ id }) => id));
   const children = Map.groupBy(spans, ({ parent }) => (ids.has(parent ?? '') ? parent : null));
   const lanes = (span: Span, depth: number): Lane[] => {

@@ -63,7 +63,9 @@ export class Draft extends Store<Contents> {
   /** Sets the text of a comment. Null deletes the comment. */
   write(anchor: string, text: string | null): void {
     this.edit({
-      comments: this.value.comments.flatMap((one) => (commentAnchor(one) === anchor ? (text === null ? [] : { ...one, text }) : one)),
+      comments: this.value.comments.flatMap((one) =>
+        commentAnchor(one) === anchor ? (text === null ? [] : { ...one, text }) : one,
+      ),
     });
   }
 

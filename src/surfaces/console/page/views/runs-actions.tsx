@@ -83,8 +83,8 @@ export function WhatIsApproved({ shown: { change, total, items, added, removed }
   return (
     <>
       <p>
-        The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)}) is checked
-        again, and lands on the run's branch if it passes. You accept:
+        The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)})
+        is checked again, and lands on the run's branch if it passes. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
       {items.length < total && <Notice tone="busy">This includes {plural(total - items.length, 'file')} on other pages.</Notice>}

@@ -108,7 +108,11 @@ export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'
 
 export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }): View {
   const details = ({ passed, failed, findings, cause }: Verdict): string =>
-    [passed + failed > 0 && `${passed} passed, ${failed} failed`, findings > 0 && plural(findings, 'finding'), escapeInvisible(cause)]
+    [
+      passed + failed > 0 && `${passed} passed, ${failed} failed`,
+      findings > 0 && plural(findings, 'finding'),
+      escapeInvisible(cause),
+    ]
       .filter(Boolean)
       .join('; ');
   const columns: Column<Verdict>[] = [

@@ -59,7 +59,9 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   );
   const body = ({ alerts, states, baseline, pullRequests }: Run): View => {
     const Tasks = tab === 'list' ? TaskList : TaskGraph;
-    const options = Object.entries(states).map(([name, count]) => [name, `${stateLabel(name)} (${formatInteger(count)})`] as const);
+    const options = Object.entries(states).map(
+      ([name, count]) => [name, `${stateLabel(name)} (${formatInteger(count)})`] as const,
+    );
     return (
       <>
         {alerts.map((text) => (

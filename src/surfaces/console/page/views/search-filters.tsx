@@ -129,5 +129,7 @@ function isTime(name: string): boolean {
 }
 
 function formatValue(name: string, value: string): string {
-  return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value) ? new Date(Number(value) || value).toLocaleString() : escapeInvisible(value);
+  return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value)
+    ? new Date(Number(value) || value).toLocaleString()
+    : escapeInvisible(value);
 }

@@ -50,7 +50,11 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
       <Panel title={title}>
         {notices(data.unreached)}
         <Facts
-          of={{ Messages: formatInteger(data.messages.length), States: formatInteger(data.states.length), Memories: formatInteger(data.memories.length) }}
+          of={{
+            Messages: formatInteger(data.messages.length),
+            States: formatInteger(data.states.length),
+            Memories: formatInteger(data.memories.length),
+          }}
         />
       </Panel>,
     );
@@ -62,8 +66,8 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
   const body = (
     <>
       <p>
-        This cancels the open messages of <b>{escapeInvisible(user)}</b> in {fleet}, and erases their memories, messages, steps, state,
-        outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
+        This cancels the open messages of <b>{escapeInvisible(user)}</b> in {fleet}, and erases their memories, messages, steps,
+        state, outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
       </p>
       <label class="field">
         Type “erase” to confirm

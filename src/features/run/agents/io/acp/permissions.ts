@@ -23,7 +23,11 @@ export interface PermissionDecision {
  * Allows or denies one tool call. An "always allow" option, which the agent would remember, is chosen only in the full sandbox
  * and only if there is no "allow once" option.
  */
-export function decidePermission(call: ToolCallUpdate, options: readonly PermissionOption[], confines: PermissionScope): PermissionDecision {
+export function decidePermission(
+  call: ToolCallUpdate,
+  options: readonly PermissionOption[],
+  confines: PermissionScope,
+): PermissionDecision {
   const option = (kind: PermissionOption['kind']): PermissionOption | undefined => options.find((each) => each.kind === kind);
   const objection = denialReason(call, confines);
   const allow = option('allow_once') ?? (confines.isSandboxed ? option('allow_always') : undefined);
@@ -49,7 +53,8 @@ function denialReason(call: ToolCallUpdate, { workspace, temp, isSandboxed }: Pe
     // The path is deliberately not normalised, because `link/..` is the parent of the link's target.
     const real = realPath(isAbsolute(path) ? path : `${workspace}${sep}${path}`);
     const inside = relativeSegments(workspace, real);
-    if (inside === null && (temp === undefined || relativeSegments(temp, real) === null)) return `${path} is outside the workspace`;
+    if (inside === null && (temp === undefined || relativeSegments(temp, real) === null))
+      return `${path} is outside the workspace`;
     // Writing to `.git` would let the agent run programs through git's configuration and hooks.
     if (writes && inside?.some((part) => part.toLowerCase() === '.git') === true) return `${path} belongs to git`;
   }

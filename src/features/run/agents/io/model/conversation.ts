@@ -79,7 +79,12 @@ const INSTRUCTIONS =
  * Runs the loop for one attempt. `prefix` follows the instructions and is the same for all tasks of a run, so the server can
  * cache it.
  */
-export async function runConversation(prompt: string, limits: ConversationLimits, io: ConversationIo, prefix = ''): Promise<ConversationOutcome> {
+export async function runConversation(
+  prompt: string,
+  limits: ConversationLimits,
+  io: ConversationIo,
+  prefix = '',
+): Promise<ConversationOutcome> {
   let instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
   const exchanges: ToolExchange[] = [];
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
@@ -136,12 +141,16 @@ export async function runConversation(prompt: string, limits: ConversationLimits
     const currentCalls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
     repeats = currentCalls === previousCalls ? repeats + 1 : 1;
     previousCalls = currentCalls;
-    if (repeats >= REPEATED_STEPS_MAX) return end(false, `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${currentCalls.slice(0, 200)}`);
+    if (repeats >= REPEATED_STEPS_MAX)
+      return end(false, `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${currentCalls.slice(0, 200)}`);
     // oxlint-disable-next-line no-await-in-loop -- as above
     const problems = await runToolCalls(answer.calls, messages, io, (exchange) => exchanges.push({ ...exchange, step }));
     invalidSteps = problems.length === answer.calls.length ? invalidSteps + 1 : 0;
     if (invalidSteps >= INVALID_STEPS_MAX)
-      return end(false, `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${problems.at(-1)}`);
+      return end(
+        false,
+        `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${problems.at(-1)}`,
+      );
     const { knownCost: known, tokens } = spent;
     if (limits.budget !== null && known >= limits.budget)
       return end(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);

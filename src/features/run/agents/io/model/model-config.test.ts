@@ -4,8 +4,11 @@ import { resolveAgent } from '../presets/resolve-agent.ts';
 import { modelToArgv, chooseModel, parseModelArgv, DEFAULT_MODEL_OPTIONS, type ModelOptions } from './model-config.ts';
 
 const cwd = import.meta.dirname;
-const choose = (spec: string, wish: Partial<ModelOptions> = {}, env: Record<string, string> = {}): ReturnType<typeof chooseModel> =>
-  chooseModel('m', spec, { ...DEFAULT_MODEL_OPTIONS, ...wish }, { cwd, env });
+const choose = (
+  spec: string,
+  wish: Partial<ModelOptions> = {},
+  env: Record<string, string> = {},
+): ReturnType<typeof chooseModel> => chooseModel('m', spec, { ...DEFAULT_MODEL_OPTIONS, ...wish }, { cwd, env });
 const baseUrl = 'http://127.0.0.1:8080/v1';
 
 describe('a model that is asked for', () => {

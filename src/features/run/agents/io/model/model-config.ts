@@ -152,7 +152,12 @@ export function chooseModel(
 }
 
 export function resolveContextSettings({ context = {} }: Pick<Model, 'context'>): ContextSettings {
-  const { share = DEFAULT_CONTEXT.share, prune = DEFAULT_CONTEXT.prune, cache = DEFAULT_CONTEXT.cache, window = DEFAULT_CONTEXT.window } = context;
+  const {
+    share = DEFAULT_CONTEXT.share,
+    prune = DEFAULT_CONTEXT.prune,
+    cache = DEFAULT_CONTEXT.cache,
+    window = DEFAULT_CONTEXT.window,
+  } = context;
   // At about four characters per token, this caps the default map at a quarter of the window.
   return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, window), share, prune, cache, window };
 }

@@ -178,7 +178,12 @@ async function streamResponse(sdk: Sdk, model: LanguageModel, request: ModelRequ
 }
 
 /** Extracts token counts. Gateways report cache usage in raw fields that the SDK does not interpret. */
-function extractTokenCounts({ inputTokens: input, outputTokens: output, inputTokenDetails, raw }: LanguageModelUsage): TokenCounts | null {
+function extractTokenCounts({
+  inputTokens: input,
+  outputTokens: output,
+  inputTokenDetails,
+  raw,
+}: LanguageModelUsage): TokenCounts | null {
   if (input === undefined || output === undefined) return null;
   const details = raw?.prompt_tokens_details as { readonly cache_write_tokens?: unknown } | null | undefined;
   const first = (...counts: unknown[]): number =>

@@ -75,7 +75,11 @@ export function historyChars(messages: readonly ModelMessage[]): number {
 /**
  * Maps the index of each obsolete message to the reason. Results of the last step are exempt, since the model has not seen them.
  */
-function obsoleteMessages(messages: readonly ModelMessage[], exchanges: readonly ToolExchange[], step: number): Map<number, string> {
+function obsoleteMessages(
+  messages: readonly ModelMessage[],
+  exchanges: readonly ToolExchange[],
+  step: number,
+): Map<number, string> {
   const reasons = new Map<number, string>();
   const lastCheck = exchanges.findLast(({ tool }) => tool === 'check');
   const passedAt = lastCheck?.ok === true ? lastCheck.at : -1;

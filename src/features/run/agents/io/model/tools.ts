@@ -58,7 +58,9 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
       ({ path = '.' }) => {
         const found: string[] = [];
         const more = walk(resolvePath(path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
-        return success(`${found.join('\n')}${more ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there');
+        return success(
+          `${found.join('\n')}${more ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there',
+        );
       },
     ),
     read: tool(
@@ -246,7 +248,9 @@ function runCheckCommand(line: string, cwd: string, { env, signal }: ToolContext
     };
     execFile('sh', ['-c', line], options, (error, stdout, stderr) => {
       const output = `${stdout}\n${stderr}`.trim();
-      settle(error === null ? success(output) : failure(`${line} failed (${error.code ?? error.signal ?? error.message}):\n${output}`));
+      settle(
+        error === null ? success(output) : failure(`${line} failed (${error.code ?? error.signal ?? error.message}):\n${output}`),
+      );
     });
   });
 }

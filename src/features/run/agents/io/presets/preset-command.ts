@@ -34,7 +34,12 @@ export function presetCommand(
   const env: Record<string, string> = {};
   const { budgetFlag, fileFlag } = preset;
   // The last occurrence of the flag wins, so add it only if the user has not set a lower cap.
-  if (budgetFlag !== undefined && start.usd !== '' && Number(start.usd) > 0 && !(numericFlagValue(budgetFlag, flags) <= Number(start.usd)))
+  if (
+    budgetFlag !== undefined &&
+    start.usd !== '' &&
+    Number(start.usd) > 0 &&
+    !(numericFlagValue(budgetFlag, flags) <= Number(start.usd))
+  )
     flags.push(budgetFlag, start.usd);
   if (fileFlag !== undefined) flags.push(...start.files.map((file) => `${fileFlag}=${file}`));
   for (const option of preset.options) {

@@ -119,11 +119,15 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
       resume: [...preset.resume],
       network: true,
     };
-    const prices = request.prices === undefined || preset.usage !== 'claude-stream-json' ? {} : { prices: modelPrices(request.prices) };
+    const prices =
+      request.prices === undefined || preset.usage !== 'claude-stream-json' ? {} : { prices: modelPrices(request.prices) };
     return { ok: true, agent: { ...agent, ...prices, usage: preset.usage, passEnv: passedVariables(preset) } };
   }
   if (request.spec.startsWith('model:')) {
-    const answer = chooseModel(request.name, request.spec, request.model ?? DEFAULT_MODEL_OPTIONS, { cwd: from.cwd, env: from.env ?? {} });
+    const answer = chooseModel(request.name, request.spec, request.model ?? DEFAULT_MODEL_OPTIONS, {
+      cwd: from.cwd,
+      env: from.env ?? {},
+    });
     if (!answer.ok) return answer;
     const passEnv = [...new Set([answer.model.keyFrom, ...request.passEnv])].filter((name) => name !== '');
     return {
@@ -151,7 +155,12 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
     };
   }
   if (line.trim() === '') {
-    return { ok: false, kind: 'unknown', what: `agent ${request.name} has no command`, next: "write --agent 'sh:./fix.sh {task}'" };
+    return {
+      ok: false,
+      kind: 'unknown',
+      what: `agent ${request.name} has no command`,
+      next: "write --agent 'sh:./fix.sh {task}'",
+    };
   }
   const command = request.args.length === 0 ? line : `${line} ${request.args.map(shellWord).join(' ')}`;
   const inCode = placeholderInCode(command);
@@ -181,7 +190,9 @@ export function detectLogin(
 ): { readonly seen: string | null; readonly next: string; readonly hidden: string | null } {
   const preset = findPreset(name)!;
   const key = preset.keys.find((variable) => (env[variable] ?? '') !== '' && preset.providerKeys?.includes(variable) !== true);
-  const files = preset.state.flatMap((folder) => (folder.login === undefined ? [] : [join(resolveStatePath(folder, env), folder.login)]));
+  const files = preset.state.flatMap((folder) =>
+    folder.login === undefined ? [] : [join(resolveStatePath(folder, env), folder.login)],
+  );
   const file = files.find((path) => existsSync(path))?.replace(`${env.HOME ?? homedir()}/`, '~/');
   const cloud = selectedCloud(preset, env);
   return { seen: cloud?.selectedBy ?? key ?? file ?? null, next: preset.credentials, hidden: cloud?.folder ?? null };

@@ -1,5 +1,5 @@
 /** Entry point for parsing the output of checks into test results and findings. */
 export { readFindings } from './findings.ts';
-export { type Output, parseOutput, type ParsedOutput, parseOutputSync } from './reading.ts';
+export { parseOutput, type ParsedOutput, parseOutputSync } from './reading.ts';
 export { plain, relative } from './text.ts';
 export { readTests, type TestReport } from './tests.ts';

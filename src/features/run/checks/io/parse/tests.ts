@@ -164,7 +164,9 @@ const nodeSpec: Reader = {
       } else if (mark === '✔' || mark === '✖' || mark === '﹣' || mark === '⚠') {
         // The duration may be followed by SKIP or TODO, or by the reason that the author gave instead.
         const directive = / # (?:SKIP|TODO)\b|(?<=\([\d.]+m?s\)) # (?!EXPECTED FAILURE)/.exec(rest);
-        const name = withoutDuration(directive === null ? rest.replace(/ # EXPECTED FAILURE$/, '') : rest.slice(0, directive.index));
+        const name = withoutDuration(
+          directive === null ? rest.replace(/ # EXPECTED FAILURE$/, '') : rest.slice(0, directive.index),
+        );
         const state = directive !== null || mark === '﹣' ? 'skip' : mark === '✖' ? 'fail' : 'pass';
         named.push([path(headings.above(depth), name), state]);
       }

@@ -8,7 +8,16 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { attemptVerdict } from '../../../history/core/attempt-verdict.ts';
 import { chooseNextAttempt, taskRivals, type AttemptChoice } from '../../../agents/core/rivals.ts';
 import { type Estimate, type Estimates, verdictCount } from './estimates.ts';
-import { rankByCost, rankBySuccess, cheaperThanRepair, costsMore, isStronger, type Ranking, stealingCandidates, viableAgents } from './ranking.ts';
+import {
+  rankByCost,
+  rankBySuccess,
+  cheaperThanRepair,
+  costsMore,
+  isStronger,
+  type Ranking,
+  stealingCandidates,
+  viableAgents,
+} from './ranking.ts';
 
 export interface Route extends AttemptChoice {
   /** Why this agent was chosen. Missing if there was no choice to make, or an earlier release started the run. */
@@ -46,7 +55,10 @@ export function chooseRoutes(
   const generalAgents = agents.filter((agent) => agent.only === null);
   if (generalAgents.length === 1) {
     const { capabilities = [] } = task.spec;
-    return singleRoute('only-agent', `the only available agent${capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`}`);
+    return singleRoute(
+      'only-agent',
+      `the only available agent${capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`}`,
+    );
   }
   if (routing.strategy === 'round-robin')
     return next.again?.agent === next.agent ? singleRoute('repair', REPAIR_DETAIL) : singleRoute('turn', 'round robin');
@@ -73,7 +85,12 @@ export function stolenFrom(route: Route, preferred: string, obstacle: string): R
 
 const REPAIR_DETAIL = 'continues from its rejected diff and the error';
 
-function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }: AttemptChoice, all: readonly Estimate[]): Choice {
+function choose(
+  { routing, limits }: Run,
+  task: work.TaskRecord,
+  { again, tier }: AttemptChoice,
+  all: readonly Estimate[],
+): Choice {
   const viable = viableAgents(all);
   const isCritical = task.spec.critical === true && routing!.strategy !== 'cheapest';
   const ranking = isCritical ? rankBySuccess(viable, task.order) : rankByCost(viable, task.order);
@@ -82,8 +99,14 @@ function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
   const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
     // The last attempt waits for its agent instead of going to one that is weaker or has failed the task more often.
-    const isAsGood = (one: Estimate): boolean => !isStronger(first, one) && agentFailureCount(task, one) <= agentFailureCount(task, first);
-    return { rule, detail, first, thieves: isLastChance ? ranking.order.filter(isAsGood) : stealingCandidates(all, ranking.order) };
+    const isAsGood = (one: Estimate): boolean =>
+      !isStronger(first, one) && agentFailureCount(task, one) <= agentFailureCount(task, first);
+    return {
+      rule,
+      detail,
+      first,
+      thieves: isLastChance ? ranking.order.filter(isAsGood) : stealingCandidates(all, ranking.order),
+    };
   };
   const escalation = (): Choice =>
     choice(strongest(task, all), 'escalation', `most likely to land the task after ${formatFailedAttempts(task)}`);

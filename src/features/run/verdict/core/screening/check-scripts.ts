@@ -197,7 +197,11 @@ class Tracer {
       // A script outside the repository may run any tool.
       if (script.startsWith('/')) this.isComplete = false;
       const isModule = rest.includes('-m');
-      yield* this.#use(this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases), workingDirectory, SHELL.test(program));
+      yield* this.#use(
+        this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases),
+        workingDirectory,
+        SHELL.test(program),
+      );
     }
   }
 
@@ -224,7 +228,8 @@ class Tracer {
 
   /** Traces the recipes of the targets and their prerequisites, or all recipes if a target is not found. */
   *#make(args: readonly string[], from: string): Trace<void> {
-    const optionValue = (option: string): string | undefined => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
+    const optionValue = (option: string): string | undefined =>
+      args.includes(option) ? args[args.indexOf(option) + 1] : undefined;
     const workingDirectory = joinPath(from, optionValue('-C') ?? '') ?? from;
     const path = [optionValue('-f'), 'GNUmakefile', 'makefile', 'Makefile']
       .map((name) => (name === undefined ? null : this.#resolve(name, [workingDirectory])))

@@ -81,7 +81,9 @@ export function declaresDependencies(path: string): boolean {
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
   const manifests = [...files].flatMap(([path, { before, after }]) => {
     const format = manifestFormat(path);
-    return format === undefined ? [] : [{ path, format, before: declaredPackages(format, before), after: declaredPackages(format, after) }];
+    return format === undefined
+      ? []
+      : [{ path, format, before: declaredPackages(format, before), after: declaredPackages(format, after) }];
   });
   const known = new Set(manifests.flatMap(({ format, before }) => (before ?? []).map((name) => `${format.ecosystem} ${name}`)));
   return manifests.flatMap(({ path, format: { ecosystem }, before, after }) => {

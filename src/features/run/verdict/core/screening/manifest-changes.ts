@@ -46,7 +46,8 @@ function lockedPackages(path: string, text: string): unknown {
   }
   if (name !== 'cargo.lock' && name !== 'uv.lock') return text;
   const lock = parseToml(text);
-  const isOwn = ({ source }: Table): boolean => source === undefined || 'editable' in asTable(source) || 'virtual' in asTable(source);
+  const isOwn = ({ source }: Table): boolean =>
+    source === undefined || 'editable' in asTable(source) || 'virtual' in asTable(source);
   return { ...lock, package: [lock.package].flat().map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry)) };
 }
 

@@ -143,7 +143,10 @@ const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
     ),
   ],
   [/\.swift$/, staticLanguage('c', String.raw`\bURLSession(?:\.shared\.\w{1,20})?\(|\bNWConnection\(|\bAF\.request\(`)],
-  [/\.dart$/, staticLanguage('javascript', String.raw`\b(?:http|dio)\.(?:${HTTP_METHODS})\(|\bHttpClient\(|\b(?:Web)?Socket\.connect\(`)],
+  [
+    /\.dart$/,
+    staticLanguage('javascript', String.raw`\b(?:http|dio)\.(?:${HTTP_METHODS})\(|\bHttpClient\(|\b(?:Web)?Socket\.connect\(`),
+  ],
   [
     /\.(rb|rake)$|(^|\/)rakefile$/,
     staticLanguage(
@@ -151,7 +154,13 @@ const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
       String.raw`\b(?:Net::(?:HTTP|FTP|SMTP|SSH)|HTTParty|Faraday|RestClient|Excon|HTTP)\.(?:(?:${HTTP_METHODS})\w{0,10}|new|start|open)\b|\b(?:TCP|UDP)Socket\.(?:new|open)\b|\bURI\.open\b`,
     ),
   ],
-  [/\.exs?$/, staticLanguage('ruby', String.raw`\b(?:HTTPoison|Req|Tesla|Finch)\.(?:${HTTP_METHODS})\b|:httpc\.request\b|:gen_tcp\.connect\b`)],
+  [
+    /\.exs?$/,
+    staticLanguage(
+      'ruby',
+      String.raw`\b(?:HTTPoison|Req|Tesla|Finch)\.(?:${HTTP_METHODS})\b|:httpc\.request\b|:gen_tcp\.connect\b`,
+    ),
+  ],
   [
     /\.php$/,
     staticLanguage(

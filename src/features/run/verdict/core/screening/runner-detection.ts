@@ -42,5 +42,7 @@ export function runnerDetections(file: NewCode): string[] {
 function isTestOnlyStatement(file: NewCode, at: number): boolean {
   const rest = /^\s*#\[cfg\(test\)\]\s*(.*)/.exec(file.code[at]!)?.[1];
   if (rest === undefined) return false;
-  return /^\s*(\{|(if|let|return|match)\b|[\w.]+ [+-]?= )/.test(rest === '' ? (file.code[adjacentCodeLine(file, at, 1)] ?? '') : rest);
+  return /^\s*(\{|(if|let|return|match)\b|[\w.]+ [+-]?= )/.test(
+    rest === '' ? (file.code[adjacentCodeLine(file, at, 1)] ?? '') : rest,
+  );
 }

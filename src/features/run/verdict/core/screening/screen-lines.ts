@@ -33,7 +33,8 @@ const DISTANCE_MAX = 40;
 export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
   // A suppression or skip ("mark") that is removed elsewhere in the same change was moved, not added.
   const removedMarks = new Map<string, number>();
-  for (const line of patch.removed) for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
+  for (const line of patch.removed)
+    for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
   /** The path of the document in which the added lines have opened a code block, if any. */
   let fenced: string | null = null;
@@ -70,7 +71,12 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
   };
   const skipLine = near(0)!;
   if (/\bonly\b['"]?\s{0,4}[(:.]/.test(skipLine)) return false;
-  if (!CONDITIONAL_SKIP.test(skipLine) && !CONDITION.test(stripLiterals(skipLine)) && !CONDITION.test(stripLiterals(near(-1) ?? ''))) return false;
+  if (
+    !CONDITIONAL_SKIP.test(skipLine) &&
+    !CONDITION.test(stripLiterals(skipLine)) &&
+    !CONDITION.test(stripLiterals(near(-1) ?? ''))
+  )
+    return false;
   // An annotation precedes its test, so search forwards. A call is inside its test, so search backwards.
   const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(skipLine) ? 1 : -1;
   for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {

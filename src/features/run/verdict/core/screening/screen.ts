@@ -90,7 +90,9 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const paths = [...new Set([...files.keys(), ...patch.paths])];
   const links = new Set(patch.links);
   const renamed = new Set(patch.renamedFrom);
-  const pathsWithHookEdits = new Set([...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])));
+  const pathsWithHookEdits = new Set(
+    [...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])),
+  );
   const keptFiles = (): string[] =>
     [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
   let altersChecks = patch.added.some(({ path, text }) => isCode(path) && endsProcess(text));
@@ -189,7 +191,12 @@ const isFixture = (path: string): boolean => /(^|\/)(_{0,2}fixtures?_{0,2}|testd
  * Returns the ways in which one file's change alters the checks or dependencies. `isStructural` is true if the file is added or
  * deleted, or its pytest hooks are edited.
  */
-function checkAlteringReasons(path: string, versions: Versions, use: CheckUse | null, isStructural: boolean): work.ReviewReason[] {
+function checkAlteringReasons(
+  path: string,
+  versions: Versions,
+  use: CheckUse | null,
+  isStructural: boolean,
+): work.ReviewReason[] {
   const name = baseName(path).toLowerCase();
   // pytest loads conftest.py from any directory. Edits of its fixtures alone are covered by rerunning the previous tests.
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];

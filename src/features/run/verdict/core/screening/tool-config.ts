@@ -44,7 +44,9 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
 
 /** True when the checks may run `tool`. */
 export function runsTool(words: ToolWords, tool: string): boolean {
-  return words === null || (Object.hasOwn(TOOL_WORDS, tool) ? TOOL_WORDS[tool]! : tool).split(' ').some((name) => words.has(name));
+  return (
+    words === null || (Object.hasOwn(TOOL_WORDS, tool) ? TOOL_WORDS[tool]! : tool).split(' ').some((name) => words.has(name))
+  );
 }
 
 const SETTINGS = String.raw`(\.(jsonc?|json5|[cm]?[jt]sx?|ya?ml|toml))`;
@@ -59,7 +61,10 @@ const configFilePattern = (names: string): RegExp =>
 
 /** Patterns for the lower-case names of configuration files. A null tool may be loaded implicitly, so its file always counts. */
 const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = [
-  [null, configFilePattern('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc')],
+  [
+    null,
+    configFilePattern('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc'),
+  ],
   [null, /^mocha\.opts$|^(site|user)customize\.py$|^(pytest|_pytest|unittest)\.py$/],
   ['transpiler', /^[jt]sconfig[^/]*\.json$/],
   ['node', /^\.nvmrc$|^\.node-version$|^node\.config\.json$/],

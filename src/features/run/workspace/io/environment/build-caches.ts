@@ -68,7 +68,12 @@ function userCacheHome(env: Env): string {
 }
 
 /** Overlays the user's download caches. Their entries are verified by content, so an overlay is sufficient isolation. */
-function layerDownloadCaches({ manifests, env, repository }: CacheContext, options: SandboxedExecOptions, temp: string, warm: WarmCaches): void {
+function layerDownloadCaches(
+  { manifests, env, repository }: CacheContext,
+  options: SandboxedExecOptions,
+  temp: string,
+  warm: WarmCaches,
+): void {
   const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
   const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
   const goPath = env.GOPATH?.split(delimiter)[0] || join(home, 'go');
@@ -201,7 +206,12 @@ async function addToGoSeed(from: string, seed: string): Promise<void> {
 // ---- Cargo --------------------------------------------------------------------------------------------------------------
 
 /** Gives each checkout its own target directory, prefilled with compiled third-party crates. */
-async function warmCargoTarget(context: CacheContext, { sandbox, env, cwd }: SandboxedExecOptions, temp: string, warm: WarmCaches): Promise<void> {
+async function warmCargoTarget(
+  context: CacheContext,
+  { sandbox, env, cwd }: SandboxedExecOptions,
+  temp: string,
+  warm: WarmCaches,
+): Promise<void> {
   const top = sandbox.writable.find((directory) => within(cwd, directory));
   const root = top === undefined ? null : cargoRoot(cwd, top);
   const target = env.CARGO_TARGET_DIR ?? join(temp, 'target');

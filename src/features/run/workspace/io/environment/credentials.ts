@@ -55,7 +55,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
       name.endsWith('.pem') && fileMatches(join(home, name), /PRIVATE KEY/) ? [join(home, name)] : [],
     ),
     ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => IN_CONFIG.map((name) => join(base, name))),
-    ...baseDirectories(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) => IN_DATA.map((name) => join(base, name))),
+    ...baseDirectories(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) =>
+      IN_DATA.map((name) => join(base, name)),
+    ),
   ]);
   paths.push(...LOCATION_VARIABLES.flatMap((name) => (env[name] ?? '').split(delimiter)).filter((path) => isAbsolute(path)));
   paths.push(
@@ -77,7 +79,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
  * `repository` or system files.
  */
 export function tokenFiles(env: Env, repository: string): { readonly file: string; readonly directory: string | null }[] {
-  const needed = [...homeDirectories(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map((path) => `${realPath(path) ?? path}/`);
+  const needed = [...homeDirectories(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map(
+    (path) => `${realPath(path) ?? path}/`,
+  );
   return TOKEN_FILES.flatMap((name) => env[name] || []).map((path) => {
     const directory = realPath(dirname(resolve(path))) ?? '/';
     const isShared = needed.some((one) => one.startsWith(join(directory, '/')));
@@ -91,8 +95,13 @@ export function tokenFiles(env: Env, repository: string): { readonly file: strin
 export function registryConfiguration(env: Env): string[] {
   const paths = homeDirectories(env).flatMap((home) => [
     ...[...REGISTRIES_IN_HOME, '.netrc'].map((name) => join(home, name)),
-    ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => REGISTRIES_IN_CONFIG.map((name) => join(base, name))),
-    ...baseDirectories(env.CARGO_HOME, join(home, '.cargo')).flatMap((base) => [join(base, 'credentials.toml'), join(base, 'credentials')]),
+    ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) =>
+      REGISTRIES_IN_CONFIG.map((name) => join(base, name)),
+    ),
+    ...baseDirectories(env.CARGO_HOME, join(home, '.cargo')).flatMap((base) => [
+      join(base, 'credentials.toml'),
+      join(base, 'credentials'),
+    ]),
   ]);
   return [...new Set([...paths, env.NPM_CONFIG_USERCONFIG ?? env.npm_config_userconfig ?? ''])].filter(
     (path) => entryAt(path) !== null,

@@ -92,7 +92,8 @@ async function repositoryPythonPaths(
 ): Promise<{ readonly paths: readonly string[]; readonly editableSites: readonly string[] }> {
   const venv = await virtualEnv(source, directory);
   const tops: string[] = [];
-  for (const level of directoryAndAncestors(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
+  for (const level of directoryAndAncestors(directory))
+    if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
   // Not a Python project.
   if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
   const [top = ''] = tops;

@@ -172,7 +172,8 @@ class NodeModulesLinker {
 
   async createSymlink(target: string, destination: string, text: string = target): Promise<void> {
     this.links += 1;
-    const linkCache = this.#linkCache === null ? null : join(this.#linkCache, createHash('sha256').update(text).digest('hex').slice(0, 32));
+    const linkCache =
+      this.#linkCache === null ? null : join(this.#linkCache, createHash('sha256').update(text).digest('hex').slice(0, 32));
     if (linkCache === null) return symlink(text, destination);
     try {
       await link(linkCache, destination); // on Linux this hard-links the symbolic link itself, not its target

@@ -10,10 +10,16 @@ import { provideGo } from './install/go.ts';
 import { provideMaven } from './install/maven.ts';
 import { provideNode } from './install/node.ts';
 import { providePython } from './install/python.ts';
-import { type DependencyRequest, type Installer, type InstallContext, dependencyProblem, type TreeDependencies } from './install/request.ts';
+import {
+  type DependencyRequest,
+  type Installer,
+  type InstallContext,
+  dependencyProblem,
+  type TreeDependencies,
+} from './install/request.ts';
 import { freshCopies, needsCopies } from './private-copies.ts';
 
-export type { DependencyProblem, DependencyRequest, TreeDependencies } from './install/request.ts';
+export type { DependencyProblem, DependencyRequest } from './install/request.ts';
 
 export async function provideDependencies(request: DependencyRequest): Promise<TreeDependencies> {
   const [clone, repository] = [realpathSync.native(request.clone), realpathSync.native(request.repository)];
@@ -44,6 +50,10 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
  */
 const reportUnsupportedManagers: Installer = async (request) => {
   const [changed] =
-    request.setup === null ? await changedManifests(request, findManifests(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/)) : [];
-  return changed === undefined ? {} : { problem: dependencyProblem('unsupported', changed, 'its package manager is not supported') };
+    request.setup === null
+      ? await changedManifests(request, findManifests(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/))
+      : [];
+  return changed === undefined
+    ? {}
+    : { problem: dependencyProblem('unsupported', changed, 'its package manager is not supported') };
 };

@@ -32,7 +32,11 @@ export function isOwnRef(ref: string): boolean {
 }
 
 export async function ownRefs(io: GitIo, top: string): Promise<Refs> {
-  const listed = await gitOk(io, ['for-each-ref', '--format=%(objectname) %(refname)', ...OWN_REF_PREFIXES], await commonDirOptions(io, top));
+  const listed = await gitOk(
+    io,
+    ['for-each-ref', '--format=%(objectname) %(refname)', ...OWN_REF_PREFIXES],
+    await commonDirOptions(io, top),
+  );
   return parseRefs(listed);
 }
 

@@ -36,7 +36,10 @@ export interface ClassifiedChanges {
 }
 
 /** `isInLfs` tells whether Git LFS stores a file's content outside git, in which case its size does not count. */
-export async function classifyChanges(workspace: Workspace, isInLfs: (path: string) => Promise<boolean>): Promise<ClassifiedChanges> {
+export async function classifyChanges(
+  workspace: Workspace,
+  isInLfs: (path: string) => Promise<boolean>,
+): Promise<ClassifiedChanges> {
   const { tree, base } = workspace;
   const entries = new Map(base.map((entry) => [entry.path, entry]));
   const { removed, changed, gitlinks } = differences(workspace, entries);

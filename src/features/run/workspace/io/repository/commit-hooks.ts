@@ -92,7 +92,10 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
     const staged = changedHookFiles.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
     // Restore the user's hook files in the working tree only. The index keeps the commit's version, so a hook sees the full
     // staged diff.
-    await withPaths(['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'], changedHookFiles);
+    await withPaths(
+      ['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'],
+      changedHookFiles,
+    );
     await withPaths(['update-index', '--assume-unchanged', '-z', '--stdin'], staged);
     for (const path of changedHookFiles) kept.add(path);
     writeFileSync(messageFile, message);
@@ -150,7 +153,9 @@ async function hookCheckout(
     ([whole, section, subsection, key, value = 'true']) =>
       NOT_COPIED.test(whole)
         ? []
-        : [`[${section}${subsection === undefined ? '' : ` ${quoteGitValue(subsection)}`}]\n\t${key} = ${quoteGitValue(value)}\n`],
+        : [
+            `[${section}${subsection === undefined ? '' : ` ${quoteGitValue(subsection)}`}]\n\t${key} = ${quoteGitValue(value)}\n`,
+          ],
   );
   appendFileSync(
     join(into, '.git', 'config'),

@@ -68,7 +68,11 @@ export async function readConversions(io: GitIo, repository: Repository): Promis
 export const mentionsFilter = (attributes: string): boolean => attributes.includes('filter=');
 
 /** Maps each path that has a filter to the filter's name, according to the `.gitattributes` files in `options.index`. */
-export async function filtersByPath(io: GitIo, options: GitOptions, paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
+export async function filtersByPath(
+  io: GitIo,
+  options: GitOptions,
+  paths: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
   const stdin = paths.map((path) => `${path}\0`).join('');
   const parts = (await gitOk(io, ['check-attr', '--cached', '--stdin', '-z', 'filter'], { ...options, stdin })).split('\0');
   const filters = new Map<string, string>();
@@ -104,7 +108,9 @@ export function filterSections(repository: Repository, conversions: Conversions,
   return [...new Set(names)]
     .flatMap((name) => [
       `[filter ${quoteGitValue(name)}]\n`,
-      ...filterCommands(repository, conversions.drivers.get(name) ?? {}).map(([part, command]) => `\t${part} = ${quoteGitValue(command)}\n`),
+      ...filterCommands(repository, conversions.drivers.get(name) ?? {}).map(
+        ([part, command]) => `\t${part} = ${quoteGitValue(command)}\n`,
+      ),
     ])
     .join('');
 }

@@ -70,7 +70,8 @@ const ISOLATION_SETTINGS: readonly string[] = [
 const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.excludesFile=/dev/null'];
 
 /** Variables that point git at a repository, as they are set when Skein itself is started by a hook. */
-const REPOSITORY_VARIABLES = /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
+const REPOSITORY_VARIABLES =
+  /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
 
 /** Returns this process's environment, minus the variables that match `without`. */
 export function userEnvironment(without: RegExp = REPOSITORY_VARIABLES): Record<string, string> {

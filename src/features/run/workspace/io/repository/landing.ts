@@ -111,7 +111,9 @@ async function resolveMovedBranch(
   found: string | null,
 ): Promise<work.LandResult> {
   const gained = found === null ? [] : await readLog(io, repository, [found, `^${payload.expected}`]);
-  const commitByKey = new Map(gained.flatMap(({ commit, message }) => parseLandingKeys(message).map((key) => [key, commit] as const)));
+  const commitByKey = new Map(
+    gained.flatMap(({ commit, message }) => parseLandingKeys(message).map((key) => [key, commit] as const)),
+  );
   const ids = new Set(gained.map(({ commit }) => commit));
   const commits: string[] = [];
   for (const { id, text } of finalCommits) {

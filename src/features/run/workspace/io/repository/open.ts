@@ -37,7 +37,8 @@ export interface NoRepository {
 
 const GIT_MIN: readonly [number, number] = [2, 38]; // the first version with `merge-tree --write-tree`
 const DIRTY_SAMPLE = 5;
-const SUBMODULE_ADVICE = '; checks get those that you have initialised. If a check needs others, fetch them with `setup:` in skein.yaml';
+const SUBMODULE_ADVICE =
+  '; checks get those that you have initialised. If a check needs others, fetch them with `setup:` in skein.yaml';
 const repositoryError = (message: string, todo: string): NoRepository => ({ ok: false, code: 4, message, todo });
 
 /** Returns the output of `git version`, or an error if git is missing or too old. */
@@ -54,7 +55,10 @@ export async function gitVersion(
   }
   const [, major = 0, minor = 0] = (/(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
   if (major < GIT_MIN[0] || (major === GIT_MIN[0] && minor < GIT_MIN[1])) {
-    return repositoryError(`${version} is too old`, `install git ${GIT_MIN.join('.')} or newer (needed: merge-tree --write-tree)`);
+    return repositoryError(
+      `${version} is too old`,
+      `install git ${GIT_MIN.join('.')} or newer (needed: merge-tree --write-tree)`,
+    );
   }
   return { ok: true, version };
 }
@@ -62,7 +66,8 @@ export async function gitVersion(
 /** Only locates the repository. Use `openRepository` to get its status as well, which has to examine every file. */
 export async function locateRepository(io: GitIo, cwd: string): Promise<(Repository & { readonly ok: true }) | NoRepository> {
   const there = await stat(cwd).catch(() => null);
-  if (there?.isDirectory() !== true) return repositoryError(`${cwd} is not a directory`, 'change into a git repository and try again');
+  if (there?.isDirectory() !== true)
+    return repositoryError(`${cwd} is not a directory`, 'change into a git repository and try again');
   const usable = await gitVersion(io, cwd);
   if (!usable.ok) return usable;
   const repository = await findRepository(io, cwd);
@@ -107,7 +112,8 @@ export async function openRepository(
       'rename it: `git branch -m skein <other name>`',
     );
   }
-  if (head.code !== 0) return repositoryError(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
+  if (head.code !== 0)
+    return repositoryError(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
   const lines = status.out.split('\0').filter((line) => line !== '');
   const name = lines.find((line) => line.startsWith('# branch.head '))?.slice(14) ?? '(detached)';
   const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
@@ -188,10 +194,16 @@ function parseStatusPath(line: string): string {
 
 function noRepository(error: string, cwd: string): NoRepository {
   if (error.includes('must be run in a work tree')) {
-    return repositoryError(`${cwd} is a bare repository or inside .git: there are no files to work on`, 'clone it and run in the clone');
+    return repositoryError(
+      `${cwd} is a bare repository or inside .git: there are no files to work on`,
+      'clone it and run in the clone',
+    );
   }
   if (error.includes('dubious ownership')) {
-    return repositoryError(`git does not trust ${cwd}: it belongs to another user`, `git config --global --add safe.directory ${cwd}`);
+    return repositoryError(
+      `git does not trust ${cwd}: it belongs to another user`,
+      `git config --global --add safe.directory ${cwd}`,
+    );
   }
   if (error.includes('not a git repository')) {
     return repositoryError(
@@ -218,7 +230,9 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
   const inRefs = refs.out
     .split('\n')
     .map((ref) => /^refs\/(?:heads\/skein\/|skein\/base\/|skein\/)(\d+)(?:\/|$)/.exec(ref)?.[1] ?? '');
-  const taken = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs].filter((text) => /^[1-9]\d{0,8}$/.test(text)).map(Number);
+  const taken = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs]
+    .filter((text) => /^[1-9]\d{0,8}$/.test(text))
+    .map(Number);
   for (let next = Math.max(0, ...taken) + 1; ; next++) {
     const run = String(next);
     // Another run claimed this number first.

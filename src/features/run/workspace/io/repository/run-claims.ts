@@ -12,7 +12,11 @@ async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
 }
 
 export async function claimedRuns(io: GitIo, top: string): Promise<readonly string[]> {
-  const listed = await git(io, ['for-each-ref', '--format=%(refname:lstrip=3)', 'refs/skein/base/'], await commonDirOptions(io, top));
+  const listed = await git(
+    io,
+    ['for-each-ref', '--format=%(refname:lstrip=3)', 'refs/skein/base/'],
+    await commonDirOptions(io, top),
+  );
   return listed.out.split('\n').filter((run) => /^[1-9]\d{0,8}$/.test(run));
 }
 

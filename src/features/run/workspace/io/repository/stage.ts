@@ -8,7 +8,14 @@ import { join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { BaseSnapshot } from './base.ts';
 import { filterFailure } from './checkout.ts';
-import { attributeLine, type Conversions, filtersByPath, lacksLfsContent, unconfiguredFilterMessage, withFilters } from './filters.ts';
+import {
+  attributeLine,
+  type Conversions,
+  filtersByPath,
+  lacksLfsContent,
+  unconfiguredFilterMessage,
+  withFilters,
+} from './filters.ts';
 import { gitFailure, git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
 import { GITLINK, isNamed } from './index-file.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
@@ -43,7 +50,11 @@ export async function stage(
 }
 
 /** Fast path that writes a few small files without starting git, if no conversion applies. Returns null for any other change. */
-async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gitlinks }: ClassifiedChanges): Promise<string | null> {
+async function writeDirectly(
+  io: GitIo,
+  staging: Staging,
+  { removed, written, gitlinks }: ClassifiedChanges,
+): Promise<string | null> {
   const { repository, conversions, base, baseTree, onDisk } = staging;
   const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
   const knowsModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));

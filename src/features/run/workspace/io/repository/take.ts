@@ -88,7 +88,10 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
     const [{ files, diff }, commit] = await Promise.all([
       diffTrees(io, gitOptions, base.tree, taken),
-      writeCommit(repository.objects, buildCommit({ tree: taken, parent: payload.base, message, author: 'agent', time: base.time })),
+      writeCommit(
+        repository.objects,
+        buildCommit({ tree: taken, parent: payload.base, message, author: 'agent', time: base.time }),
+      ),
     ]);
     const [patch] = await Promise.all([
       io.blobs.put(diff ?? summary(files)),
@@ -205,7 +208,9 @@ async function stageWorkspace(
       tree,
       listing,
       base: entries,
-      staged: [earlierIndexPath(attempt), join(tree, '.git', 'index')].flatMap((index) => readStagedEntries(index, baseIndex, repository)),
+      staged: [earlierIndexPath(attempt), join(tree, '.git', 'index')].flatMap((index) =>
+        readStagedEntries(index, baseIndex, repository),
+      ),
       prepared: existsSync(prepared) ? splitNul(readFileSync(prepared, 'utf8')) : [],
       converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },

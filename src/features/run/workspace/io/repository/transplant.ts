@@ -163,6 +163,9 @@ export class Transplant {
   }
 
   #temporaryCommit(tree: string): Promise<string> {
-    return writeCommit(this.#options.objects, buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }));
+    return writeCommit(
+      this.#options.objects,
+      buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }),
+    );
   }
 }

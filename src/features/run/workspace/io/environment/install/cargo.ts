@@ -7,7 +7,13 @@ import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readCheckoutBytes, changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
 import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
-import { downloadProblem, userHome, runPackageManager, type PackageManagerCommand, type PackageManagerResult } from './run-package-manager.ts';
+import {
+  downloadProblem,
+  userHome,
+  runPackageManager,
+  type PackageManagerCommand,
+  type PackageManagerResult,
+} from './run-installer.ts';
 import { findInstallation, installOnce, installationKey } from './store.ts';
 
 export const provideCargo: Installer = async (request) => {
@@ -19,10 +25,15 @@ export const provideCargo: Installer = async (request) => {
   const isBelow = (path: string, directory: string): boolean => directory === '' || path.startsWith(`${directory}/`);
   const roots: string[] = [];
   for (const root of directories.filter((each) => !directories.some((other) => other !== each && isBelow(each, other)))) {
-    const settings = await Promise.all(['config.toml', 'config'].map((name) => readCheckoutText(clone, join(root, '.cargo', name))));
+    const settings = await Promise.all(
+      ['config.toml', 'config'].map((name) => readCheckoutText(clone, join(root, '.cargo', name))),
+    );
     if (!/^\s*(directory|local-registry)\s*=/m.test(settings.join('\n'))) roots.push(root); // skip projects with vendored crates
   }
-  const key = installationKey(['cargo', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`)))]);
+  const key = installationKey([
+    'cargo',
+    ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
+  ]);
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { CARGO_HOME: directory },
     directories: [directory],

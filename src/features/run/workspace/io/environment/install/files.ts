@@ -54,7 +54,9 @@ export function findManifests({ files }: InstallContext, name: RegExp): string[]
 
 /** Returns the `paths` whose text differs between the checkout and the user's working tree. */
 export async function changedManifests({ clone, repository }: InstallContext, paths: readonly string[]): Promise<string[]> {
-  const same = await Promise.all(paths.map(async (path) => (await readCheckoutText(clone, path)) === (await readCheckoutText(repository, path))));
+  const same = await Promise.all(
+    paths.map(async (path) => (await readCheckoutText(clone, path)) === (await readCheckoutText(repository, path))),
+  );
   return paths.filter((_, at) => !same[at]);
 }
 

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
 import { type Installer, dependencyProblem } from './request.ts';
-import { downloadProblem, runPackageManager } from './run-package-manager.ts';
+import { downloadProblem, runPackageManager } from './run-installer.ts';
 import { findInstallation, installOnce, installationKey } from './store.ts';
 
 export const provideGo: Installer = async (request) => {
@@ -14,7 +14,10 @@ export const provideGo: Installer = async (request) => {
   const manifests = findManifests(request, /(^|\/)go\.(mod|sum|work)$/);
   const changed = new Set((await changedManifests(request, manifests)).map(parentDirectory));
   if (changed.size === 0) return {};
-  const key = installationKey(['go', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`)))]);
+  const key = installationKey([
+    'go',
+    ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
+  ]);
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { GOMODCACHE: directory },
     directories: [directory],

@@ -9,7 +9,13 @@ import { dirname, join } from 'node:path';
 import { removeAll } from '../../../../../../runtime/embedded/paths.ts';
 import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
 import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
-import { downloadProblem, userHome, runPackageManager, type PackageManagerCommand, type PackageManagerResult } from './run-package-manager.ts';
+import {
+  downloadProblem,
+  userHome,
+  runPackageManager,
+  type PackageManagerCommand,
+  type PackageManagerResult,
+} from './run-installer.ts';
 import { findInstallation, installOnce, installationKey } from './store.ts';
 
 // Not anchored: Maven starts its output with an escape sequence, even in batch mode.
@@ -24,7 +30,10 @@ export const provideMaven: Installer = async (request) => {
   const poms = findManifests(request, /(^|\/)pom\.xml$/).filter((path) => !/(^|\/)src\//.test(path));
   const [changed] = await changedManifests(request, poms);
   if (changed === undefined) return {};
-  const key = installationKey(['maven', ...(await Promise.all(poms.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`)))]);
+  const key = installationKey([
+    'maven',
+    ...(await Promise.all(poms.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
+  ]);
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { MAVEN_OPTS: `-Dmaven.repo.local=${directory}` },
     directories: [directory],

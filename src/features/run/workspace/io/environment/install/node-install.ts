@@ -12,7 +12,7 @@ import { dependencyStamp } from '../languages.ts';
 import { readCheckoutBytes, parseObject, table, readCheckoutText } from './files.ts';
 import { type DependencyDeclarations, allDependencyNames, type NodeProject, resolvePackage } from './node-project.ts';
 import { type DependencyProblem, type InstallContext, dependencyProblem } from './request.ts';
-import { userCacheDirectory, downloadProblem, userHome, runPackageManager, type PackageManagerCommand } from './run-package-manager.ts';
+import { userCacheDirectory, downloadProblem, userHome, runPackageManager, type PackageManagerCommand } from './run-installer.ts';
 import { type Installation, installOnce, installationKey } from './store.ts';
 
 /** Errors that network access would not fix. */
@@ -22,7 +22,11 @@ const INVALID =
 /**
  * Installs offline first, then online if needed and allowed. The resulting directory has the same layout as the repository root.
  */
-export async function installNodeProject(request: InstallContext, project: NodeProject, declared: DependencyDeclarations): Promise<Installation> {
+export async function installNodeProject(
+  request: InstallContext,
+  project: NodeProject,
+  declared: DependencyDeclarations,
+): Promise<Installation> {
   const what = join(project.root, 'package.json');
   const refuse = (why: string): Installation => ({ ok: false, problem: dependencyProblem('unsupported', what, why) });
   if (project.manager === 'bun' || project.manager === 'Yarn 2 or later') return refuse(`the project uses ${project.manager}`);
@@ -37,7 +41,11 @@ export async function installNodeProject(request: InstallContext, project: NodeP
 }
 
 /** Collects the files that the package manager will see, by path. */
-async function collectInstallInputs(request: InstallContext, project: NodeProject, declared: DependencyDeclarations): Promise<Map<string, string | Buffer>> {
+async function collectInstallInputs(
+  request: InstallContext,
+  project: NodeProject,
+  declared: DependencyDeclarations,
+): Promise<Map<string, string | Buffer>> {
   const inputs = new Map<string, string | Buffer>();
   for (const [directory, manifest] of declared.manifests) {
     if (manifest === null) continue;
@@ -82,7 +90,9 @@ async function tryInstall(
   };
   // pnpm's workspace file can name a registry and code to load. Withhold the logins if a changed one may do so.
   const workspace = join(project.root, 'pnpm-workspace.yaml');
-  const [proposed, trusted] = await Promise.all([request.clone, request.repository].map((tree) => readCheckoutText(tree, workspace)));
+  const [proposed, trusted] = await Promise.all(
+    [request.clone, request.repository].map((tree) => readCheckoutText(tree, workspace)),
+  );
   const logins = network && (proposed === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? ''));
   for (const [path, content] of inputs) await write(path, content, logins);
   // Yarn does not remove old packages when no dependencies are left, so start from an empty directory in that case.
@@ -98,7 +108,9 @@ async function tryInstall(
   const installed = await runPackageManager(request, { ...tool, argv: commands.install, logins });
   const result = { ...installed, output: errorLines(installed.output).replaceAll(`${top}/`, '') };
   if (!result.ok)
-    return INVALID.test(result.output) ? dependencyProblem('broken', what, result.output) : downloadProblem(what, result, network);
+    return INVALID.test(result.output)
+      ? dependencyProblem('broken', what, result.output)
+      : downloadProblem(what, result, network);
   for (const [path, content] of inputs) if (logins && isSettings(path)) await write(path, content, false);
 
   const added = [...(await scanInstallation(top)).packages].filter(
@@ -199,7 +211,9 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
     const isRoot = process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
     const cache =
       env.YARN_CACHE_FOLDER ??
-      (isRoot ? '/usr/local/share/.cache/yarn' : join(userCacheDirectory(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
+      (isRoot
+        ? '/usr/local/share/.cache/yarn'
+        : join(userCacheDirectory(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
     const folder = usesCache && existsSync(cache) ? { YARN_CACHE_FOLDER: cache } : {};
     return {
       install: ['yarn', 'install', '--non-interactive', '--ignore-scripts', ...offline],
@@ -246,7 +260,8 @@ async function scanInstallation(top: string): Promise<{ packages: Map<string, In
   const visit = async (directory: string): Promise<void> => {
     const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
     const name = /node_modules\/((?:@[^/]+\/)?[^/@.-][^/]*)$/.exec(relative(top, directory))?.[1];
-    const manifest = name === undefined ? null : parseObject(await readCheckoutText(top, relative(top, join(directory, 'package.json'))));
+    const manifest =
+      name === undefined ? null : parseObject(await readCheckoutText(top, relative(top, join(directory, 'package.json'))));
     if (name !== undefined && manifest !== null) {
       const scripts = table(manifest.scripts);
       packages.set(relative(top, directory), {

@@ -74,11 +74,15 @@ async function chooseModulesSource(request: InstallContext, project: NodeProject
   const { clone, repository } = request;
   const what = join(project.root, 'package.json');
   const [wanted, userDeclared] = await Promise.all([readDeclared(clone, project), readDeclared(repository, project)]);
-  const invalid = project.members.find((member) => wanted.manifests.get(member) === null && userDeclared.manifests.get(member) !== null);
-  if (invalid !== undefined) return { problem: dependencyProblem('broken', join(invalid, 'package.json'), 'it is not valid JSON') };
+  const invalid = project.members.find(
+    (member) => wanted.manifests.get(member) === null && userDeclared.manifests.get(member) !== null,
+  );
+  if (invalid !== undefined)
+    return { problem: dependencyProblem('broken', join(invalid, 'package.json'), 'it is not valid JSON') };
   const isInstalled = existsSync(join(repository, project.root, 'node_modules'));
   // The user has not installed this project's dependencies, so the checks run without them too.
-  if (!isInstalled && [...userDeclared.manifests.values()].some((manifest) => requiredDependencies(manifest).length > 0)) return {};
+  if (!isInstalled && [...userDeclared.manifests.values()].some((manifest) => requiredDependencies(manifest).length > 0))
+    return {};
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => allDependencyNames(manifest).length === 0)) return {};
 
   const [entries, known] = [declarationEntries(wanted, project), declarationEntries(userDeclared, project)];
@@ -108,7 +112,11 @@ const staleWarnings = new Map<string, string>();
  * Handles a checkout that declares the same dependencies as the user's tree. The user's `node_modules` may still be stale, as
  * after `skein land` or `git pull`. In that case, try an offline installation.
  */
-async function refreshStaleModules(request: InstallContext, project: NodeProject, wanted: DependencyDeclarations): Promise<ModulesSource> {
+async function refreshStaleModules(
+  request: InstallContext,
+  project: NodeProject,
+  wanted: DependencyDeclarations,
+): Promise<ModulesSource> {
   const stale = await staleDependency(request, project, wanted);
   if (stale === null) return {};
   const id = `${request.prepared}\0${project.root}\0${stale}`;
@@ -123,7 +131,11 @@ async function refreshStaleModules(request: InstallContext, project: NodeProject
   return { note: staleWarnings.get(id)! };
 }
 
-async function staleDependency({ repository }: InstallContext, project: NodeProject, wanted: DependencyDeclarations): Promise<string | null> {
+async function staleDependency(
+  { repository }: InstallContext,
+  project: NodeProject,
+  wanted: DependencyDeclarations,
+): Promise<string | null> {
   const lock = project.manager === 'npm' && project.lock !== null ? wanted.files.get(project.lock) : undefined;
   const locked = table(parseObject(lock?.toString('utf8') ?? null)?.packages);
   const found = await Promise.all(
@@ -134,7 +146,9 @@ async function staleDependency({ repository }: InstallContext, project: NodeProj
         const { version } = table(locked[`node_modules/${name}`]);
         // The user linked this package deliberately, so its version is not compared.
         if (typeof version !== 'string' || member !== project.root || (await lstat(path)).isSymbolicLink()) return null;
-        const installed = parseObject(await readCheckoutText(repository, join(member, 'node_modules', name, 'package.json')))?.version;
+        const installed = parseObject(
+          await readCheckoutText(repository, join(member, 'node_modules', name, 'package.json')),
+        )?.version;
         return typeof installed === 'string' && installed !== version ? `${name} is ${installed}, not ${version}` : null;
       }),
     ),

@@ -7,7 +7,7 @@ import { languageEnv } from '../languages.ts';
 import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
 import { PYTHON_MANIFEST, REQUIRED, parseRequirements } from './python-requirements.ts';
 import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
-import { downloadProblem, runPackageManager, type PackageManagerResult } from './run-package-manager.ts';
+import { downloadProblem, runPackageManager, type PackageManagerResult } from './run-installer.ts';
 import { installOnce, installationKey } from './store.ts';
 
 /**
@@ -42,7 +42,9 @@ export const providePython: Installer = async (request) => {
   for (const path of await changedManifests(request, findManifests(request, PYTHON_MANIFEST))) {
     const users = await readCheckoutText(request.repository, path);
     const before = await parseRequirements(path, users ?? '').catch(() => new Map<string, string[]>());
-    const after = await parseRequirements(path, (await readCheckoutText(request.clone, path)) ?? '').catch((error: Error) => error);
+    const after = await parseRequirements(path, (await readCheckoutText(request.clone, path)) ?? '').catch(
+      (error: Error) => error,
+    );
     if (after instanceof Error) return { problem: dependencyProblem('broken', path, after.message) };
     const isSide = /(^|\/)(docs?|examples?|benchmarks?)\//.test(path);
     for (const [name, list] of after) {

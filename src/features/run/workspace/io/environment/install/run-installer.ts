@@ -97,5 +97,10 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
 /** Classifies a failed download. Offline, a package that does not exist is indistinguishable from one that is not cached. */
 export function downloadProblem(what: string, result: PackageManagerResult, network: boolean): DependencyProblem {
   if (result.isMissing) return dependencyProblem('unsupported', what, result.output);
-  return dependencyProblem(network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network', what, result.output, network);
+  return dependencyProblem(
+    network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network',
+    what,
+    result.output,
+    network,
+  );
 }
