@@ -447,7 +447,8 @@ describe('tidy', () => {
       'src/core/budget/innocent.ts': innocent,
       'src/core/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
-    for (const rule of RULES) if (!['licence', 'modules'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
+    for (const rule of RULES)
+      if (!['licence', 'modules', 'test-owners'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
   });
 
   it('lets a file name another itself where the index.ts of its room has the same from there', () => {

@@ -10,7 +10,7 @@ import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
-import { SKEIN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
+import { OWN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
 import { groupingLandedChecks } from './checks/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
@@ -76,7 +76,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   ): ActivityIo => {
     const { directory } = services();
     const visible = [
-      ...SKEIN_CODE_PATHS,
+      ...OWN_CODE_PATHS,
       ...programDirectories(argv),
       sharedDirectory(places, at.run),
       ...(directory === null ? [] : [directory]),

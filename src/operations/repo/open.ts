@@ -1,4 +1,6 @@
 /** `openRuns`: every operation on the runs, halts and ledgers of one repository. The operations are in the files beside this one. */
+// oxlint-disable-next-line import/no-unassigned-import -- registers the schema validator for the code that this file loads
+import '../../runtime/embedded/schema-library.ts';
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { checkArgument, checkOptions, is } from '../../core/kernel/options.ts';

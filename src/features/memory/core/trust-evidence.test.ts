@@ -147,7 +147,7 @@ describe('EigenTrust', () => {
 });
 
 function bookOf(members: readonly memory.FederationMember[] = []): TrustEvidence {
-  return new TrustEvidence({ trust }, { federationsFor: () => [], members: () => members }, { of: () => null });
+  return new TrustEvidence({ trust }, { federationsFor: () => [], members: () => members }, { findByEntryId: () => null });
 }
 
 /** As another host says it. */

@@ -6,7 +6,7 @@ import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, extname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { SKEIN_CODE_PATHS, withSandboxPaths } from '../../workspace/io/sandbox-paths.ts';
+import { OWN_CODE_PATHS, withSandboxPaths } from '../../workspace/io/sandbox-paths.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
 import { realPath } from '../../../../runtime/embedded/paths.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
@@ -27,7 +27,7 @@ export function relocating(exec: Exec): Exec {
 /** Returns the `exec` for a run's long-running services. Their sandbox exposes all clones of the run, including future ones. */
 export function goalServiceExec(exec: Exec, repository: string, places: Places, run: string): Exec {
   return relocating((argv, options) => {
-    const visible = [...SKEIN_CODE_PATHS, ...programDirectories(argv), places.workspaces(run)];
+    const visible = [...OWN_CODE_PATHS, ...programDirectories(argv), places.workspaces(run)];
     return withSandboxPaths(exec, repository, visible, [places.home])(argv, options);
   });
 }
@@ -38,7 +38,7 @@ export function relocated(argv: readonly string[]): readonly string[] {
   if (path === undefined) return argv;
   // Keep a path in another installation that still exists. In this installation, the old file could only be left over from an
   // earlier build.
-  if (root !== SKEIN_CODE_PATHS[0] && existsSync(path)) return argv;
+  if (root !== OWN_CODE_PATHS[0] && existsSync(path)) return argv;
   const currentPath = join(dirname(HERE), '..', `${program}${extname(HERE)}`);
   if (!existsSync(currentPath)) return argv;
   return [process.execPath, ...(currentPath.endsWith('.ts') ? SOURCE_FLAGS : []), currentPath, ...argv.slice(at + 1)];

@@ -80,7 +80,7 @@ export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repo
 export { listTreeFiles } from './repository/trees.ts';
 export { discardActivity, workspaceActivity, baseIndexPath } from './repository/workspace.ts';
 export {
-  SKEIN_CODE_PATHS,
+  OWN_CODE_PATHS,
   VERSION,
   withSandboxPaths,
   cachedSurveyor,

@@ -40,7 +40,7 @@ export function withSandboxPaths(
 }
 
 /** The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run programs from there. */
-export const SKEIN_CODE_PATHS: readonly string[] = skeinCodePaths(dirname(fileURLToPath(import.meta.url)));
+export const OWN_CODE_PATHS: readonly string[] = skeinCodePaths(dirname(fileURLToPath(import.meta.url)));
 
 function skeinCodePaths(from: string): readonly string[] {
   let top = from;
@@ -48,9 +48,8 @@ function skeinCodePaths(from: string): readonly string[] {
   return basename(dirname(top)) === 'node_modules' ? [top, dirname(top)] : [top];
 }
 
-export const VERSION: string = (
-  JSON.parse(readFileSync(join(SKEIN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string }
-).version;
+export const VERSION: string = (JSON.parse(readFileSync(join(OWN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string })
+  .version;
 
 /**
  * Returns a function that scans each repository once and caches the result. It assumes that nothing is installed during a run.

@@ -28,7 +28,7 @@ import { DURABLE, gitFailure, git, type GitIo, type GitOptions, type Repository 
 const LOCK_AGE_MS_MAX = 10_000;
 const LOCK_WAIT_MS = 100;
 
-const SKEIN_REF = /^refs\/(heads\/skein|skein)\//;
+const OWN_REF = /^refs\/(heads\/skein|skein)\//;
 
 function readTrimmed(path: string): string {
   try {
@@ -42,7 +42,7 @@ const commonDirOptions = (repository: Repository): GitOptions => ({ cwd: reposit
 
 export async function readRef(io: GitIo, repository: Repository, ref: string): Promise<string | null> {
   // A loose ref takes precedence over a packed one, and Skein's refs stay loose until the user packs them.
-  const loose = SKEIN_REF.test(ref) ? readTrimmed(join(repository.commonDir, ref)) : '';
+  const loose = OWN_REF.test(ref) ? readTrimmed(join(repository.commonDir, ref)) : '';
   if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
   const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], commonDirOptions(repository));
   return done.code === 0 ? done.out.trim() : null;
@@ -88,7 +88,7 @@ export async function moveRef(
   expected: string | null | undefined,
   reason: string,
 ): Promise<boolean> {
-  assert(SKEIN_REF.test(ref), `the runtime moves only its own refs, not ${ref}`);
+  assert(OWN_REF.test(ref), `the runtime moves only its own refs, not ${ref}`);
   const old = expected === undefined ? [] : [expected ?? '0'.repeat(to.length)];
   const args = ['update-ref', '--create-reflog', '-m', `skein: ${reason}`, ref, to, ...old];
   const options = { ...commonDirOptions(repository), config: DURABLE };
@@ -100,7 +100,7 @@ export async function moveRef(
 
 export async function deleteRefs(io: GitIo, repository: Repository, refs: readonly string[]): Promise<void> {
   assert(
-    refs.every((ref) => SKEIN_REF.test(ref)),
+    refs.every((ref) => OWN_REF.test(ref)),
     `the runtime deletes only its own refs, not all of ${refs.join(', ')}`,
   );
   const args = ['update-ref', '--stdin'];
