@@ -1,7 +1,9 @@
 /**
- * Runs model and tool calls as durable steps of a handler, independently of the SDK: with stored results, retries, budgets and
- * policy checks. The message's stream gets the answer's text as strings, and everything else as chunks of the AI SDK's UI message
- * protocol.
+ * Runs model and tool calls as durable steps of a handler, with stored results, retries, budgets and policy checks. The adapter
+ * of each model SDK builds on this file.
+ *
+ * The calls also write to the output stream of the message being handled. The answer's text is written as strings, and everything
+ * else as chunks of the AI SDK's UI message protocol.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import {
@@ -39,8 +41,8 @@ export interface DurableOptions {
   /** The options of each model call's step. Default: 8 attempts with pauses from 1 to 60 s, and a timeout of 10 minutes. */
   readonly modelStep?: StepOptions;
   /**
-   * The step options for each tool, by its name. With `false` the tool does not run as a step, and can use `ctx` to sleep, call
-   * or run another model.
+   * The step options for each tool, by its name. A tool that is set to `false` does not run as a step, so it can use `ctx` to
+   * sleep, call another agent or run another model.
    */
   readonly toolSteps?: Readonly<Record<string, StepOptions | false>>;
 }
@@ -72,7 +74,7 @@ export interface ToolCall {
   readonly id: string;
   readonly name: string;
   readonly input: unknown;
-  /** Its types are not known when the application is compiled, as with the tools of an MCP server. */
+  /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
   readonly isDynamic?: boolean;
 }
 
@@ -112,8 +114,9 @@ export function currentStep(): Step {
 }
 
 /**
- * Whether this is the approval request behind a `tool-approval-request` chunk. False if a policy also requires approval, since an
- * operator has to decide that.
+ * Whether a stored approval request is the one that a `tool-approval-request` chunk announced as `approvalId`. The two are
+ * matched by the call number, which `authorize` puts at the end of both the id and the reason. Returns false if a policy also
+ * requires approval, because then an operator has to decide instead of the user.
  */
 export function isToolApprovalRequest(
   { correlation, reason, data }: ApprovalRequest,
@@ -144,6 +147,7 @@ export class DurableCalls {
     const price = this.#findPrice(call.model);
     const noted = this.#prompts.next(call.model, call.messages);
     const attempt = async ({ signal }: Step): Promise<T> => {
+      // Record the prompt's new messages in the journal.
       noteStepInput(this.#options.recordPrompts === false ? undefined : noted.messages, noted.model);
       let chars = 0;
       const write = (chunk: string | object): Promise<void> => {
@@ -170,8 +174,9 @@ export class DurableCalls {
   }
 
   /**
-   * Checks a tool call against the policy. With `approval`, the reason to ask, it also waits for a person. `denial` is the reason
-   * if the application has already denied the call.
+   * Checks a tool call against the policy, and writes the request and the decision to the stream. If `approval` is set, the call
+   * also waits for a person, who is shown that text as the reason. If `denial` is set, the application has already denied the
+   * call, and that text is returned as the reason.
    */
   async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
     const { id: toolCallId, name } = call;
@@ -228,7 +233,9 @@ export class DurableCalls {
     return output;
   }
 
-  /** Writes to the message's stream. It throws synchronously instead of rejecting, so the promise need not be awaited. */
+  /**
+   * Writes to the message's stream. `ctx.write` throws synchronously instead of rejecting, so the promise need not be awaited.
+   */
   #write(chunk: string | object): Promise<void> {
     return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
   }
@@ -260,7 +267,8 @@ function storable(output: unknown): unknown {
     try {
       return toJson(output);
     } catch {
-      return output; // the step then fails as a dead letter and is not retried, because the tool did run
+      // The step cannot store this, so the message becomes a dead letter; it is not retried, because the tool did run.
+      return output;
     }
   }
 }

@@ -7,7 +7,10 @@ import { type ModelMessage, type ModelNote, type ModelPart, modelParts, messageR
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
 
-/** The number of prompt logs that each handler context has created. A log's number identifies its conversation. */
+/**
+ * By handler context, the number of prompt logs created so far. Each log takes the next number as its `thread`, which identifies
+ * its conversation in the journal.
+ */
 const threads = new WeakMap<object, number>();
 
 export class PromptLog {
@@ -20,8 +23,9 @@ export class PromptLog {
   }
 
   /**
-   * Returns what to record for the next model call. Call it for every call, including replayed ones. `prompt` has the messages or
-   * items of either SDK.
+   * Returns what to record for the next model call: the messages after the model's last answer, and the system instructions if
+   * they are new or have changed. `earlier` counts the messages that are not recorded again. Call this method for every model
+   * call, including replayed ones. `prompt` has messages of the AI SDK or items of the OpenAI Agents SDK.
    */
   next(name: string, prompt: readonly unknown[]): { readonly model: ModelNote; readonly messages: () => ModelMessage[] } {
     const { system = [], other = [] } = Object.groupBy(prompt, (item) => (messageRole(item) === 'system' ? 'system' : 'other'));

@@ -1,6 +1,6 @@
 /**
- * Implements the activities of the `memory` actor: searching, the user's conflict handler, DNS discovery and the coordination
- * store.
+ * Implements the activities of the `memory` actor: searching the index, calling the user's handler for contradicting memories,
+ * finding a federation's leader through DNS, and accessing the coordination store.
  */
 import { promises as dns } from 'node:dns';
 import { memory } from '../../core/contracts/index.ts';
@@ -32,6 +32,7 @@ export function memoryActivities({ index, similar, rerank, onConflict, register 
       });
       return records.flatMap((parts) => DNS_RECORD.exec(parts.join(''))?.[1] ?? []);
     },
+    // Sets a key if it is unset, or deletes it if `value` is null. Returns the key's resulting value.
     [COORDINATION_ACTIVITY]: async ({ key, value, isRead = false, replicasMin }: CoordinationRequest) => {
       const shared = await register();
       const problem = replicasMin === undefined ? null : engineProblem(shared, replicasMin);
@@ -39,6 +40,7 @@ export function memoryActivities({ index, similar, rerank, onConflict, register 
       if (shared === null)
         throw new ActivityError('this host has no shared coordination store: open it with peers: "machine"', { retryable: true });
       const current = await awaitStoreCall<Registered>((done) => shared.read(key, done));
+      // There is nothing to write if the key to set is already set, or the key to delete is already absent.
       if (isRead || (current === null) === (value === null)) return current === null ? null : current.value;
       const swapped = await awaitStoreCall<Swapped>((done) => shared.swap(key, current?.revision ?? 0, value, done));
       return swapped?.ok === false ? (swapped.current?.value ?? null) : value;
@@ -46,7 +48,10 @@ export function memoryActivities({ index, similar, rerank, onConflict, register 
   };
 }
 
-/** Returns why this coordination store cannot serve as a Raft group's engine, or null if it can. */
+/**
+ * A consensus group with the `raft` protocol leaves its decisions to the coordination store, which must then be a replicated NATS
+ * JetStream stream. Returns why this store is not suitable, or null if it is.
+ */
 export function engineProblem(store: Register | null, quorum: number): string | null {
   if (store === null || !('replicas' in store) || typeof store.replicas !== 'number') return 'raft needs a JetStream cluster';
   if (store.replicas >= quorum) return null;

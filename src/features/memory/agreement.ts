@@ -1,5 +1,7 @@
 /**
- * The client side of consensus: proposes a universal memory to the consensus group, and polls the memory actor for the outcome.
+ * The client side of consensus: proposes a universal memory (one that all agents see) to the consensus group, and polls the
+ * memory actor for the outcome. The group is a fixed set of replicas. A proposal is agreed once a quorum of them has signed it.
+ * Facts with the same subject and relation answer the same "question", and compete with each other.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
@@ -55,12 +57,14 @@ export class Proposals {
     if (disconnected !== null) throw new MemoryRefused('invalid', `nothing was proposed: ${disconnected}`);
     if (replaces !== undefined) await this.#checkReplaced(said, replaces);
     const request = { ...said, scope, links: replaces === undefined ? links : [...links, { kind: REPLACES, to: replaces }] };
-    // Bypass `learn`, which would first wait for the write's consistency level. A failure there would hide the proposal's id.
+    // Send the request directly instead of through `learn`, which would also wait for other replicas to hold the write. If that
+    // wait failed, the caller would never get the proposal's id.
     const answer = await this.#parts.requests.say(memory.LearnIntent, request, agent, idempotencyKey);
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     return answer.id!;
   }
 
+  /** Polls until the proposal is agreed, another proposal has won, or the timeout has passed. */
   async agreement(id: string, options: Pick<ConsensusOptions, 'timeoutMs'>): Promise<Agreement> {
     checkArgument('agreement', 'id', id, is.string);
     checkOptions('agreement', options, { timeoutMs: aTimeout });
@@ -72,7 +76,8 @@ export class Proposals {
       const status = await this.#ask<ProposalStatus | null>({ ask: 'standing', id });
       if (status === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
       const waited = performance.now() - start;
-      // The stored record can be a few turns behind the actor, and it is what `recall` reads.
+      // Also wait for the stored record to show the agreement. `recall` reads that record, which can lag a few turns behind the
+      // actor.
       const isAgreed = status.isAgreed && this.#parts.records.engram(id)?.proposed === false;
       if (isAgreed && polls > 0) await this.#syncSignatures(status.signers);
       if (isAgreed || status.winner !== null || (waited >= timeoutMs && !status.isAgreed))
@@ -82,7 +87,10 @@ export class Proposals {
     /* oxlint-enable no-await-in-loop */
   }
 
-  /** Syncs the signatures to the other signers, in case this member closes next. A signer that is down gets them later. */
+  /**
+   * Sends the collected signatures to the other signers now, because this process may close its memory right after the agreement.
+   * A signer that is down gets them later.
+   */
   async #syncSignatures(signers: readonly string[]): Promise<void> {
     const { host, requests } = this.#parts;
     const sync = (peer: string): Promise<unknown> =>
@@ -114,6 +122,7 @@ export class Proposals {
     return { ...known, status: 'proposed', detail };
   }
 
+  /** Throws unless `id` is an agreed memory about the same question as the new fact. */
   async #checkReplaced(
     { subject = null, relation = null }: Partial<memory.EngramRecord | memory.LearnRequest>,
     id: string,
@@ -123,6 +132,7 @@ export class Proposals {
     if (question === null) throw new MemoryRefused('invalid', `only a fact with a subject can replace memory ${id}`);
     const known = this.#parts.records.engram(id);
     if (known?.scope === 'universal' && !known.proposed && questionKey(known) === question) return;
+    // The `chain` query lists every memory that was ever decided for the question.
     if ((await this.#ask<readonly string[]>({ ask: 'chain', question })).includes(id)) return;
     throw new MemoryRefused('not-found', `this member knows no agreed memory ${id} about "${subject}", so it cannot be replaced`);
   }
@@ -136,6 +146,7 @@ export class Proposals {
     );
   }
 
+  /** Returns why this process cannot take part in the group, or null if it can. */
   #connectionProblem(group: Group): string | null {
     const { protocol, members } = group;
     const { nats, peers, bus } = this.#parts.options;

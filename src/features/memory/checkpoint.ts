@@ -12,8 +12,8 @@ import { memoryIdentity } from './keys.ts';
 import type { MemoryOptions } from './options.ts';
 
 /**
- * `other-frontier` means that one replica has operations that the other lacks, and `other-state` that equal operations gave
- * different states. `forged` means that the checkpoint is invalid.
+ * The result of a comparison. `other-frontier` means that one replica has operations that the other lacks. `other-state` means
+ * that both have the same operations but derived different states. `forged` means that the checkpoint is invalid.
  */
 export type CheckpointComparison = 'same' | 'other-state' | 'other-frontier' | 'forged';
 

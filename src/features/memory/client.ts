@@ -1,8 +1,10 @@
 /**
  * The client API of an open memory. Each method sends a request (an intent) or a query to the `memory` actor.
  *
- * A scope is a named, separately replicated collection of memories, and a federation is a group of agents that share one. In
- * names, `engram` means a single stored memory.
+ * "Memory" means both the whole store (the class `Memory`) and one entry in it, which names call an `engram`. An entry's type is
+ * semantic (a fact), episodic (events), procedural (a skill) or instant (a short-lived note). A scope is a named, separately
+ * replicated collection of entries, and a federation is a group of agents that share one scope. A conflict is a set of values
+ * that contradict each other. Replicas sync directly as peers, or through a shared store (Redis or PostgreSQL).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
@@ -68,6 +70,7 @@ export class Memory {
   readonly identity: MemoryIdentity;
   readonly agent: string;
   readonly #host: MemoryHost;
+  /** The connection to the shared store, or null if there is none. */
   readonly #link: Pick<StoreLink, 'sync' | 'flush'> | null;
   readonly #consistency: Consistency;
   readonly #index: { close(): void };
@@ -79,8 +82,10 @@ export class Memory {
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
   readonly #scrubNow: () => Promise<void>;
+  /** Lists the `ctx.learn` requests of handlers that have not been stored as memories yet. */
   readonly #unlearned: () => Promise<readonly PendingLearnRequest[]>;
   readonly #home: string;
+  /** Implements import and export. */
   readonly #transfers: TransferStore;
   readonly #proposals: Proposals;
   /** Calls from other processes that are in progress. */
@@ -99,7 +104,7 @@ export class Memory {
       readonly stored: MemoryRecords;
       readonly plan: CheckedOptions;
       readonly group: Group | null;
-      /** Resolves when the erasures so far have been scrubbed from the files. */
+      /** Resolves when the text erased so far has been removed (scrubbed) from the database files. */
       readonly scrubbed: () => Promise<void>;
       /** Like `scrubbed`, but does not sync with the shared store first. */
       readonly scrubNow: () => Promise<void>;
@@ -178,7 +183,10 @@ export class Memory {
     return (await this.#requests.request(memory.ExperienceIntent, episode)).id!;
   }
 
-  /** Adds a short-lived note that comes first in every context. It expires after `keep` milliseconds (default: 10 minutes). */
+  /**
+   * Adds a short-lived note that comes first in every prompt that `buildContext` builds. It expires after `keep` milliseconds
+   * (default: 10 minutes).
+   */
   async attend(to: Payload<typeof memory.AttendIntent>): Promise<string> {
     return (await this.#requests.request(memory.AttendIntent, to)).id!;
   }
@@ -198,7 +206,7 @@ export class Memory {
     if (copies !== '') throw new MemoryRefused('denied', `the memory ${id} was erased, but these copies were kept: ${copies}`);
   }
 
-  /** The memory's shared document as a Yjs V2 update, or null if it has none. */
+  /** The collaboratively edited document that is attached to a memory, as a Yjs V2 update, or null if it has none. */
   document(id: string): Uint8Array | null {
     checkArgument('document', 'id', id, is.string);
     const document = this.#records.engram(id)?.document ?? null;
@@ -257,14 +265,16 @@ export class Memory {
   }
 
   /**
-   * Erases a memory and its copies from this replica's files, and returns the ids of copies that could not be erased. Other
-   * replicas follow at the next sync, and encryption keys are rotated on `close`. `reason` stays in the ledger.
+   * Erases a memory from this replica's files, along with the copies that were made of it, for example by `promote`. Returns the
+   * ids of copies that could not be erased. Other replicas erase it at the next sync, and encryption keys are rotated on `close`.
+   * `reason` stays in the ledger.
    */
   async erase(id: string, reason?: string): Promise<readonly string[]> {
     const request = { id, ...(reason === undefined ? {} : { reason }) };
     return (await this.#erase(id, () => this.#requests.request(memory.EraseIntent, request))).map((each) => each.id);
   }
 
+  /** Runs the erase request and waits until the text has left the files. Returns the copies that could not be erased. */
   async #erase(id: string, request: () => Promise<unknown>): Promise<Erasure['kept']> {
     const text = typeof id === 'string' ? this.#records.engram(id)?.text : undefined;
     await request();
@@ -283,8 +293,8 @@ export class Memory {
   }
 
   /**
-   * Erases all memories of an end user, as `forget` does, but not their messages. The result's `sameText` leaves out other users'
-   * memories.
+   * Erases all memories of an end user, as `forget` does. Their messages are not erased. The result's `sameText`, which lists
+   * remaining memories with the erased text, leaves out the memories of other users.
    */
   async forgetUser(user: string, reason?: string): Promise<Erasure> {
     checkArgument('forgetUser', 'user', user, is.text);
@@ -293,7 +303,7 @@ export class Memory {
     return erasure;
   }
 
-  /** @internal */
+  /** @internal Like `forgetUser`, given the hash of the user's id. */
   async forgetUserHash(hash: string, reason?: string): Promise<Erasure> {
     const erasure = await this.forget(await this.unerasedOfUser(hash), reason);
     await this.flushStore();
@@ -431,7 +441,8 @@ export class Memory {
   }
 
   /**
-   * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
+   * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps`: sentences that explain why the
+   * result may be incomplete.
    */
   async recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
     return consistentRecall(this.#consistency, withShortText(request), (payload) => {
@@ -460,8 +471,8 @@ export class Memory {
   }
 
   /**
-   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. Entries that the memory already has are skipped, and a
-   * note replaces its earlier import. Files are validated completely before anything is stored.
+   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. Entries that the memory already has are skipped. A note
+   * that was imported before replaces its earlier version. Files are validated completely before anything is stored.
    *
    * @throws MemoryImportError with the file and line of each problem, and the number of entries that were stored before it.
    * @example
@@ -567,8 +578,8 @@ export class Memory {
   }
 
   /**
-   * Adds a peer to the replicas of a scope. `authors` has the keys of other hosts whose operations the peer will forward.
-   * `region` is the region restriction that the peer reports for the scope.
+   * Adds a peer to the replicas of a scope. `authors` has the public keys of other hosts whose operations the peer will forward.
+   * `region` is the region that the scope must stay in, according to the peer.
    */
   async letHold(
     scope: string,
@@ -594,7 +605,7 @@ export class Memory {
     await this.#link?.sync();
   }
 
-  /** @internal Like `syncStore`, but only if the store lacks something. */
+  /** @internal Like `syncStore`, but syncs only if this replica has operations that the shared store lacks. */
   async flushStore(): Promise<void> {
     await this.#link?.flush();
   }
@@ -653,7 +664,10 @@ export class Memory {
     return (this.#closing ??= this.#close());
   }
 
-  /** @internal Runs a call from a connection, and makes `close` wait for it. Returns null if the memory closes first. */
+  /**
+   * @internal Runs a call that another process forwarded to this one, and makes `close` wait for it. Returns null if the memory
+   * closes first.
+   */
   async serve<T>(run: () => Promise<T>): Promise<{ readonly value: T } | null> {
     if (this.#closing !== null) return null;
     const call = run();

@@ -1,7 +1,9 @@
 /**
- * Lets several processes use one memory. Only one of them, the holder, can have it open, and the others send their calls to it.
- * If there is no holder, this process opens the memory and serves the others. If the holder exits during a call, the call is
- * retried with the same idempotency key.
+ * Lets several processes use one memory. Only one process, the holder, can have the memory open, and the others send their calls
+ * to the holder. If there is no holder, this process opens the memory and serves the others. If the holder exits during a call,
+ * the call is retried with the same idempotency key.
+ *
+ * A `brief` holder has the memory open only temporarily, and hands it over (closes it) when another process asks.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,11 +30,11 @@ import {
 import { holderPid, isBusy, Wait } from './open-retry.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
-const HANDOVER_MS = 250; // long enough for the waiting process to open the memory
+const HANDOVER_MS = 250; // how long a holder waits after a handover, so that the process that asked can open the memory
 const CLOSING_MS = 25;
 const IDLE_MS = 1000;
 
-/** The options of `connectMemory`. The process that has the memory open decides all other options, and its `embeddings` apply. */
+/** The options of `connectMemory`. All other options come from the process that has the memory open, and so does `embeddings`. */
 export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase' | 'embeddings'>;
 
 /** A memory that is shared with other processes, returned by `connectMemory`. The methods are those of `Memory`. */
@@ -95,9 +97,9 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
 }
 
 /**
- * Connects to a memory with the full interface that operator commands need. Requests are made as the first holder's agent, except
- * that new memories are attributed to the operating system's user. If this process opened the memory, it closes it after `idleMs`
- * without a call.
+ * Connects to a memory with the full interface that operator commands need. Requests are made in the name of the agent of the
+ * first holder that this connection reaches. New memories are the exception: they are attributed to the operating system's user.
+ * If this process becomes the holder, it closes the memory after `idleMs` without a call.
  */
 export async function reachMemory(options: MemoryOptions, idleMs: number | null = null): Promise<MemoryAccess> {
   const connection = new Connection(options, idleMs);
@@ -120,6 +122,7 @@ export async function reachMemory(options: MemoryOptions, idleMs: number | null 
   };
 }
 
+/** A way to call the current holder. `call` resolves to null if the holder closed the memory before it answered. */
 interface Link {
   readonly holder: Holder;
   call(method: string, args: readonly unknown[]): Promise<CallResult>;
@@ -128,11 +131,12 @@ interface Link {
 class Connection {
   readonly #options: MemoryOptions;
   readonly #idleMs: number | null;
-  /** The agent of the first holder. */
+  /** The agent of the first holder that this connection reached. It is used for all later calls. */
   #agent: string | null = null;
   #link: Promise<Link> | null = null;
   /** Set while this process is the holder. */
   #opened: Memory | null = null;
+  /** Resolves when this process has closed the memory and may open it again. */
   #released: Promise<unknown> = Promise.resolve();
   #idle: NodeJS.Timeout | undefined;
   readonly #calls = new Set<Promise<unknown>>();
@@ -176,6 +180,7 @@ class Connection {
     }));
   }
 
+  /** Runs a call that `close` must wait for, and starts the idle timer when no call is left. */
   #track<T>(run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new ClosedError('the connection to the memory is closed'));
     clearTimeout(this.#idle);
@@ -201,6 +206,7 @@ class Connection {
     ));
   }
 
+  /** Finds the holder, or opens the memory if there is none. Waits while a process has it open but does not answer. */
   async #connect(): Promise<Link> {
     await this.#released;
     const options = this.#options;
@@ -208,8 +214,8 @@ class Connection {
     /* oxlint-disable no-await-in-loop -- sequential retries */
     for (let wantsHandover = false; ;) {
       const holder = await findHolder(options, wantsHandover);
-      // A brief holder, such as a run that records its results, may use a different agent than the user expects. Ask it to hand
-      // the memory over.
+      // A brief holder, such as a run that records its results, may act as a different agent than this user expects. In that
+      // case, ask the holder to hand the memory over.
       wantsHandover = holder !== null && holder.brief && this.#agent === null && holder.agent !== operatingAgent(options);
       if (holder !== null && !wantsHandover) return { holder, call: (method, args) => callHolder(options, method, args) };
       const pid = holderPid(options);

@@ -1,4 +1,7 @@
-/** The public types for consensus on universal memories, and the validation of the option that defines a group. */
+/**
+ * The public types for consensus on universal memories (those that all agents see), and the validation of the option that defines
+ * a consensus group.
+ */
 import { memoryConsensus } from '../../core/contracts/index.ts';
 import { is, type OptionRule } from '../../core/kernel/index.ts';
 import { readCard } from './card.ts';
@@ -10,7 +13,10 @@ export interface ConsensusGroup {
    * are fewer than a third.
    */
   readonly protocol: 'raft' | 'paxos' | 'pbft';
-  /** The `card` of each member, including this one, in any order. At most 16, and for `pbft` at least 4. */
+  /**
+   * The `Memory.card` (address and public keys) of each member, including this one, in any order. At most 16, and for `pbft` at
+   * least 4.
+   */
   readonly members: readonly string[];
   /** How many members must agree. Default and minimum: more than half; for `pbft`, 2f + 1 of 3f + 1. */
   readonly quorum?: number;
@@ -32,7 +38,10 @@ export const aGroup: OptionRule = is.shape<ConsensusGroup>({
 export interface ConsensusOptions {
   /** How long to wait for the quorum, in milliseconds, up to 300,000. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** The id of the agreed memory about the same subject that this one replaces. Without it, a subject is decided only once. */
+  /**
+   * The id of the agreed memory about the same subject that this proposal replaces. If it is omitted, the proposal loses to any
+   * earlier decision on that subject.
+   */
   readonly replaces?: string;
   /** A repeated call with this key waits for the first call's proposal instead of competing with it. */
   readonly idempotencyKey?: string;

@@ -3,7 +3,9 @@ import type { memory } from '../../core/contracts/index.ts';
 import { MemoryRefused } from './errors.ts';
 
 const TIMEOUT_MS = 10_000;
-/** Matches the gap that a recall reports when too few replicas answered. */
+/**
+ * A recall result has `gaps`: sentences on why it may be incomplete. This matches the one that says too few replicas answered.
+ */
 const UNANSWERED = /^only \d+ of \d+ replicas/;
 
 /**
@@ -19,6 +21,7 @@ export interface Consistency {
   readonly timeoutMs?: number;
 }
 
+/** Waits until enough replicas hold the write that `token` identifies. An `instance/` scope has no peers to wait for. */
 export async function awaitWrite(
   { write = 'local', timeoutMs = TIMEOUT_MS }: Consistency,
   { id, scope = '', token }: Extract<memory.MemoryAnswer, { ok: true }>,
@@ -33,6 +36,9 @@ export async function awaitWrite(
   );
 }
 
+/**
+ * Recalls at the default read level, and throws if that level is not reached. A request with its own `level` is passed through.
+ */
 export async function consistentRecall(
   { read = 'local', timeoutMs = TIMEOUT_MS }: Consistency,
   request: memory.RecallRequest,

@@ -1,6 +1,7 @@
 /**
- * Streams the answer of one chat turn to the browser as server-sent events. The response ends with the turn, or where the user
- * has to approve a tool call.
+ * Streams the answer of one chat turn (a user's message and the agent's answer) to the browser as server-sent events. The
+ * response ends when the turn ends, or earlier if the user has to approve a tool call. `UiChunks` converts the fleet's stream
+ * events to the chunks that the browser's chat page expects.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Conversation } from './conversation.ts';
@@ -59,8 +60,8 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
 }
 
 /**
- * Returns a function that reads all events that are ready in one turn of the event loop, because a write to a socket costs far
- * more than an event.
+ * Returns a function that reads all events that are ready in one iteration of the event loop. Events are batched because a write
+ * to a socket costs far more than producing an event.
  */
 function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readonly text: string; readonly isLast: boolean }> {
   let [text, isLast] = ['', false];
@@ -89,6 +90,10 @@ async function* endedTurn(conversation: Conversation, { turnId }: TurnReading): 
   yield [{ type: 'start', messageId: turnId }, ...(await conversation.read(turnId)).chunks];
 }
 
+/**
+ * Follows the stream of a running turn and yields its chunks, until the turn ends or waits for the user's approval. If `after` is
+ * set, the chunks up to that approval request are skipped, because the page already has them.
+ */
 async function* liveTurn(conversation: Conversation, reading: TurnReading, signal: AbortSignal): AsyncGenerator<UiChunk[]> {
   const { turnId, after } = reading;
   yield [{ type: 'start', messageId: turnId }];
@@ -101,6 +106,7 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     if (done === true) throw new Error(`the stream of the message ${turnId} has closed before its end`);
     if (event.type === 'end') return yield ui.end(event.state);
     const chunks = event.type === 'chunk' ? ui.chunk(event.data, event.part) : ui.discard(event.part);
+    // A retry has discarded chunks that the page cannot take back.
     if (chunks === null) return yield [RESTARTED];
     const last = chunks.at(-1);
     const asked = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
@@ -117,8 +123,9 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
 }
 
 /**
- * Whether a tool call really waits for the user. Its approval chunk is written before the request is stored, and the policy may
- * deny the call or ask an operator first, so this polls until the request exists or the stream continues.
+ * Whether a tool call really waits for the user. The call's approval chunk is written before the approval request is stored, and
+ * the policy may deny the call or ask an operator first. This function therefore polls until the request exists (true) or the
+ * stream continues (false).
  */
 async function waitsForUser(findRequest: () => Promise<unknown>, nextEvent: Promise<unknown>): Promise<boolean> {
   const hasMoved = nextEvent.then(() => true);

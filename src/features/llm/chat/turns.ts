@@ -9,7 +9,7 @@ import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 
-// High defaults, because a turn mostly waits for its model. `waitingMax` also counts the running turns.
+// High defaults, because a turn mostly waits for its model. `waitingMax` limits the queued and running turns together.
 const LIMITS = { concurrency: 1_024, waitingMax: 4_096 };
 
 /** One message to a chat agent. */
@@ -22,9 +22,12 @@ export interface ChatMessage {
   readonly user?: string;
   /** @internal The page's id of the user's message. */
   readonly messageId?: string;
-  /** @internal The turn takes the place of the one with the same `messageId`, and of all later ones. */
+  /**
+   * @internal Set when the user edits or regenerates a message. This turn then replaces the earlier turn with the same
+   * `messageId`, and all turns after that.
+   */
   readonly replaces?: boolean;
-  /** @internal The turns before this one that were stopped or have failed, and so have committed nothing. */
+  /** @internal Earlier turns that were stopped or have failed. They committed no state, so this turn adds them to the history. */
   readonly unfinished?: readonly UnfinishedTurn[];
 }
 
@@ -63,8 +66,10 @@ export type PerTurn<T> = T | ((message: ChatMessage, ctx: AgentContext) => T | P
 
 /** What differs between SDKs. `Item` is an entry of the SDK's history, and `O` are the adapter's options. */
 export interface ChatSdk<Item, O> {
+  /** The validation rules of the adapter's own options. */
   readonly rules: Readonly<Record<string, OptionRule>>;
   item(role: 'user' | 'assistant', text: string): Item;
+  /** Runs the model on the history. Returns the final text, and the items to append to the history. */
   answer(history: Item[], message: ChatMessage, ctx: AgentContext, options: O): Promise<{ text: string; items: Item[] }>;
 }
 
@@ -86,6 +91,7 @@ export function chatContract(name: string): Contract<ChatMessage, string> {
   return defineContract(name, schema, { orderingKey: 'chat', user: 'user', result: Type.String() });
 }
 
+/** Defines the agent. Its handler appends the user's message to the history, lets the SDK answer, and stores the new history. */
 export function defineChat<Item, O extends DurableOptions>(
   name: string,
   options: O & ChatLimits,
@@ -98,6 +104,7 @@ export function defineChat<Item, O extends DurableOptions>(
     throw new InvalidOptionError(
       `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }`,
     );
+  // Split the options into those for `agent` and those for the SDK adapter.
   const { limits = [], own = [] } = Object.groupBy(Object.entries(options), ([key]) => (key in sdk.rules ? 'own' : 'limits'));
   const contract = chatContract(name);
   const definition = { ...LIMITS, ...Object.fromEntries(limits), offers: [contract], state: [] as Turn<Item>[] };
@@ -105,7 +112,8 @@ export function defineChat<Item, O extends DurableOptions>(
   const defined = agent(name, definition, async (message, ctx) => {
     const turns = [...ctx.state];
     const begin = (id: string, { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>, items: Item[]): void => {
-      // A retried dead letter is already in the history as an unfinished turn, and must not remove the turns that followed it.
+      // Find the turn to replace, or -1 for none. A retried dead letter replaces nothing: it is already in the history as an
+      // unfinished turn, and must not remove the turns that followed it.
       const from =
         replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => turn.messageId === messageId);
       if (from >= 0) turns.length = from;
@@ -119,7 +127,8 @@ export function defineChat<Item, O extends DurableOptions>(
     void ctx.write({ type: 'user', text: message.text });
     const history = turns.flatMap((turn) => turn.items);
     const answer = await sdk.answer(history, message, ctx as AgentContext, Object.fromEntries(own) as O);
-    // Convert the items to plain JSON, so that the next state differs from the stored one only at its end.
+    // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
+    // state only by what that turn appends.
     items.push(...(JSON.parse(JSON.stringify(answer.items)) as Item[]));
     ctx.setState(turns);
     return answer.text;

@@ -1,6 +1,10 @@
 /**
- * Converts the stream of a chat turn (text, tool events, and discards after retries) into the AI SDK's UI message protocol
- * (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol). A part of the stream is what one durable step has written.
+ * Converts the stream of a chat turn into the AI SDK's UI message protocol (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol),
+ * which a chat page in the browser reads.
+ *
+ * The stream has text and tool events. They are grouped into numbered stream parts (`part`), one for each durable step. When a
+ * step is retried, its stream part is discarded. A "model step" is the protocol's unit: one model call with its tool calls.
+ * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 
 export interface UiChunk {
@@ -29,11 +33,16 @@ export class UiChunks {
   #blocks = 0;
   /** The part of the stream that started the current model step. */
   #stepPart: number | null = null;
+  /** Whether the current model step was just retracted, so that its retry must not send `start-step` again. */
   #isReset = false;
+  /** The stream parts whose model steps have finished, and so can no longer be retracted. */
   readonly #finishedParts = new Set<number>();
   /** The tool calls without an output, and whether each has had an approval request. */
   readonly #openCalls = new Map<string, boolean>();
 
+  /**
+   * Converts one value of the stream, which is either text or a UI chunk. Adds the chunks that open and close blocks and steps.
+   */
   chunk(data: unknown, part = 0): UiChunk[] {
     if (typeof data === 'string') return this.#delta('text', data);
     const chunk = data as UiChunk | null;
@@ -58,8 +67,8 @@ export class UiChunks {
   }
 
   /**
-   * Retracts a part of the stream that is being retried. Returns null if the protocol cannot retract it, which happens only when
-   * an operator retries from an earlier step.
+   * Retracts a stream part whose step is being retried, or the whole stream if `part` is null. Returns null if the protocol
+   * cannot retract it, which happens only when an operator retries from an earlier step.
    */
   discard(part: number | null): UiChunk[] | null {
     if (part === null || this.#finishedParts.has(part)) return this.#stepPart === null ? [] : null;
@@ -69,6 +78,7 @@ export class UiChunks {
     return [{ type: 'reset-step' }];
   }
 
+  /** Returns the final chunks. They close whatever is open, and report an error for each tool call that has no output. */
   end(state: EndState): UiChunk[] {
     const errorText = state === 'cancelled' ? 'The answer was stopped.' : 'The call has no result.';
     const unanswered = [...this.#openCalls.keys()].map((toolCallId) => ({ type: 'tool-output-error', toolCallId, errorText }));
@@ -95,7 +105,8 @@ export class UiChunks {
   }
 
   /**
-   * Marks the step's other open tool calls as approved, because `useChat` sends a decision only when no other call is undecided.
+   * Marks the model step's other open tool calls as approved. The SDK's `useChat` hook sends the user's decision on a call only
+   * when no other call is undecided.
    */
   #allowOthers(): UiChunk[] {
     return [...this.#openCalls].flatMap(([toolCallId, isAsked]) => {

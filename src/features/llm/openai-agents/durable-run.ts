@@ -1,6 +1,7 @@
 /**
- * Runs an agent of the OpenAI Agents SDK durably. Every tool call interrupts the SDK's run, is authorized, and continues as approved or
- * rejected. The application's agents are not changed: the run uses objects that inherit from them.
+ * Runs an agent of the OpenAI Agents SDK durably. Every tool is marked as needing approval, so that the SDK interrupts its run
+ * before each tool call. Skein then authorizes the call, and resumes the run with the call approved or rejected. The
+ * application's agents are not changed: the run uses wrappers that inherit from them.
  */
 import type { Agent, AgentInputItem, FunctionTool, Model, RunConfig, RunResult, RunToolApprovalItem, Tool } from '@openai/agents';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
@@ -59,8 +60,10 @@ export async function durableRun<A extends AnyAgent>(
   const wrapModel = (model: string | Model, name: string): string | Model =>
     typeof model === 'string' ? model : durableModel(calls, model, name);
 
+  // Makes a function tool interrupt the run and execute as a step. A tool that runs at the provider is left as it is.
   const wrapTool = (tool: Tool): Tool => {
     if (tool.type === 'hosted_tool' && tool.providerData?.execution !== 'client') return tool;
+    // Only tools from `asTool()` have an `on` method. `asFinal` marks the error as not retryable.
     if (tool.type !== 'function' || 'on' in tool) throw asFinal(new InvalidOptionError(whyUnsupported(tool)));
     const overrides: Pick<FunctionTool, 'needsApproval' | 'invoke'> = {
       async needsApproval(run, args, id = '') {
@@ -75,6 +78,7 @@ export async function durableRun<A extends AnyAgent>(
     return { ...tool, ...overrides };
   };
 
+  // Wraps an agent's model and tools, and the agents that it hands off to.
   const wrapAgent = (own: AnyAgent): AnyAgent => {
     const known = agents.get(own);
     if (known !== undefined) return known;
@@ -110,8 +114,8 @@ export async function durableRun<A extends AnyAgent>(
   while (result.interruptions.length > 0) {
     for (const item of result.interruptions) {
       const call = parseToolCall(item);
-      // No recorded answer means that approval is needed. The SDK skips `needsApproval` for arguments that are not an object, and
-      // a hosted tool interrupts only for approval.
+      // A person must approve unless the tool's own `needsApproval` returned false. It has no result in two cases, and both need
+      // approval: the SDK skips it for arguments that are not an object, and a hosted tool interrupts only for approval.
       const approval = needsApproval.get(call.id) === false ? undefined : `The tool ${call.name} needs approval`;
       needsApproval.delete(call.id);
       const verdict = call.input === INVALID ? INVALID_ARGUMENTS : await calls.authorize(call, { approval });

@@ -50,8 +50,8 @@ export function durableModel(calls: DurableCalls, model: Model, name: string): M
 
 async function readStream(model: Model, request: ModelRequest, attempt: ModelAttempt, name: string): Promise<Response> {
   let response: Response | undefined;
-  // Track the finish reason, because the SDK reports a Chat Completions response as done even if its stream ended early without
-  // one.
+  // Whether a Chat Completions chunk had a finish reason; undefined for other APIs. The SDK reports a response as done even if
+  // the stream was cut off, so a missing finish reason is the only sign of that.
   let isFinished: boolean | undefined;
   for await (const event of model.getStreamedResponse(request)) {
     if (event.type === 'output_text_delta') await attempt.write(event.delta);

@@ -7,7 +7,7 @@
  *   agent/<agent>                 all instances of one agent, on every host that replicates the scope
  *   collective/<id>               a federation (a group of agents); observers only read, relays only store and forward
  *   control/<id>                  that federation's membership, written by its leader
- *   universal                     all agents; a memory is only a proposal until it is certified
+ *   universal                     all agents; a memory is only a proposal until a quorum of hosts has signed it
  *
  * Anything that these rules do not allow is denied.
  */
@@ -21,15 +21,18 @@ export interface ScopeSettings {
   /** Public keys of other hosts that wrote to the scope but are not direct peers. Their operations arrive through others. */
   readonly authors?: readonly string[];
   /**
-   * Whether the scope syncs through a shared store. If so, any key may write for any agent, because access to the store is the
-   * credential.
+   * Whether the scope syncs through a shared store (Redis or PostgreSQL), which is unrelated to the `relay` role. If so, any key
+   * may write for any agent, because access to the store is the credential.
    */
   readonly isRelayed?: boolean;
   /** The region that the scope must not leave, or null if it is unrestricted. */
   readonly region: string | null;
   /** The members of the owning federation, or null if the scope's name determines its owner. */
   readonly members: readonly memory.FederationMember[] | null;
-  /** The replication factor: how many hosts hold the scope, chosen by `placed`. Null means all of them. */
+  /**
+   * The replication factor: how many of the eligible hosts hold the scope (see `rankHosts` in `placement.ts`). Null means all of
+   * them.
+   */
   readonly factor: number | null;
   /** Whether only one host (the primary) writes at a time. Another host takes over if it becomes unavailable. */
   readonly primary: boolean;
@@ -46,7 +49,8 @@ export interface FormerMember {
   readonly agent: string;
   readonly key: string;
   /**
-   * By epoch (one log of the key), how many operations stay valid once no writing member uses the key. Unlisted epochs have none.
+   * How many operations stay valid in each of the key's logs, by the log's number (its epoch). A log that is not listed has no
+   * valid operations. These limits apply only once no writing member uses the key any more.
    */
   readonly cuts: Readonly<Record<string, number>>;
 }
@@ -87,7 +91,8 @@ export function parseRequester(source: string, instance: string | undefined, ope
 }
 
 /**
- * Hashes an id that is not valid in a scope name. An id that looks like a hash is hashed too, so it cannot impersonate another.
+ * Returns an instance id as it appears in scope names. An id with characters that a scope name cannot have is hashed. An id that
+ * looks like such a hash is hashed too, so that it cannot impersonate another instance.
  */
 function instanceName(id: string): string {
   if (isUserInstance(id) ? PLAIN_INSTANCE.test(id.slice(1)) : PLAIN_INSTANCE.test(id) && !isHashedInstance(id)) return id;
@@ -167,8 +172,8 @@ export function hostMayWrite(host: string, { members }: ScopeSettings): boolean 
 }
 
 /**
- * Whether a host may replicate a scope: it must be a listed replica or host a member. Returns `region` if only its region rules
- * it out.
+ * Whether a host may replicate a scope. It must be a listed replica, or be the host of a federation member. Returns `region` if
+ * the host qualifies but is outside the scope's region.
  */
 export function mayHold(host: string, scope: string, { replicas, region, members }: ScopeSettings): 'yes' | 'no' | 'region' {
   if (isInstanceScope(scope)) return 'no';
@@ -210,7 +215,7 @@ export function validOperationCount(key: string, epoch: number, { members, forme
   return Math.max(...departures.map(({ cuts }) => cuts[epoch] ?? 0));
 }
 
-/** Whether a signing key may attribute its writes in this scope to the agent `named`. */
+/** Whether a signing key may attribute its writes in this scope to the agent `claimedAgent`. */
 export function mayWriteAs(key: string, named: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
   if (members !== null) return [...members, ...former].some((each) => each.key === key && each.agent === named);

@@ -9,6 +9,7 @@ import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { Requester } from './access.ts';
 import type { EntryChanges } from './entry-scope.ts';
 
+/** The context of the input being handled. `out` collects the effects, such as records to store and timers to set. */
 export interface Turn {
   readonly now: Millis;
   readonly ctx: Context;
@@ -45,7 +46,10 @@ export interface MemoryPart {
   load?(record: StoredRecord, now: Millis, out: Effects): void;
   timer?(key: string, turn: Turn): void;
   outcome?(key: string, outcome: Outcome, turn: Turn): void;
-  /** Called when memories were added, changed or removed, locally or by a peer. For those read at startup, `turn` is null. */
+  /**
+   * Called when memories were added, changed or removed, locally or by a peer. `gone` has the ids of the removed ones. `turn` is
+   * null for the memories that are read at startup.
+   */
   changed?(refreshed: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void;
 }
 
@@ -71,8 +75,8 @@ export interface CoordinationRequest {
 }
 
 /**
- * Builds a coordination store activity. Its fencing token is the time, so it supersedes one in flight, even one from before a
- * crash.
+ * Builds a coordination store activity. The current time serves as its fencing token, so the new activity supersedes any earlier
+ * one with the same key, even one that started before a crash.
  */
 export function coordinationActivity(payload: CoordinationRequest, now: Millis): Activity {
   return {

@@ -11,7 +11,10 @@ export class AgentKeys {
   /** Agents whose names have been checked or appear as the author of a stored entry. */
   readonly #used: Set<string> = new Set();
   readonly #trusted: ReadonlySet<string>;
-  /** Whether derived entries may show the wrong author, because a key became known for such an agent. The caller resets it. */
+  /**
+   * Whether the stored entries may show the wrong author, because a new key became known for an agent in `#used`. The caller
+   * resets this flag.
+   */
   needsRecheck = false;
 
   /** `trusted` lists the keys of hosts that may write as any agent. */

@@ -1,9 +1,10 @@
 /**
- * The queue of records that operations have changed, but whose readable memory entries have not been derived again yet.
+ * The queue of records whose memory entries are out of date. A record is the replicated state of one memory, and its entry is the
+ * readable form that is derived from it. Records are identified by the `LocalDot` (operation id) that created them.
  *
  * Deriving an entry is slower than applying an operation, so it is done in batches between other work. To survive a crash, a
- * recovery mark is stored in the same transaction as the operations. For each log, it gives the first sequence number whose
- * effect has not been derived. Records are identified by the `LocalDot` (operation id) that created them.
+ * "recovery mark" is stored in the same transaction as the operations. For each log, the mark gives the sequence number of the
+ * first operation whose record is still queued. The special mark `all` means that every entry must be derived again.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
@@ -54,7 +55,10 @@ export class Backlog {
     this.#markPendingFrom(log, sequence);
   }
 
-  /** Queues any number of records without changing the mark. They are found again when the scope loads after a crash. */
+  /**
+   * Queues any number of records without changing the recovery mark. After a crash, loading the scope queues these records again
+   * anyway.
+   */
   enqueueLazily(records: Iterator<LocalDot>): void {
     this.#lazyBatches.push(records);
   }
@@ -67,8 +71,10 @@ export class Backlog {
   }
 
   /**
-   * Returns the mark to store, null to delete it, or undefined if it is unchanged. `hasPending` means that some entries are still
-   * stale. `early` lists logs with future-dated operations, which take effect by themselves, possibly while the host is down.
+   * Returns the recovery mark to store, null to delete it, or undefined if it is unchanged.
+   *
+   * `hasPending` means that some entries are still stale. `futureDatedLogs` have operations with a future timestamp. Those
+   * operations take effect when their time comes, possibly while the host is down, so their logs always stay in the mark.
    */
   takeMark(hasPending: boolean, early: readonly Log[]): Json | undefined {
     for (const log of early) this.#markPendingFrom(log, log.folded);
@@ -90,6 +96,7 @@ export class Backlog {
     if (mark === 'all') return this.enqueueAll(scope.fold.records());
     for (const [tag, from] of Object.entries(mark as Readonly<Record<string, number>>)) {
       const log = scope.logByTag(tag);
+      // Only the operations from the compaction point (`base`) up to the number applied (`folded`) can be read.
       for (let at = Math.max(from, log?.base ?? 0); at < (log?.folded ?? 0); at++) {
         this.enqueue(log!, at, scope.fold.targetRecord(log!.index * DOTS_PER_LOG + at));
       }

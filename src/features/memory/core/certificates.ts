@@ -1,10 +1,10 @@
 /**
  * Certifies memories of the `universal` scope when no consensus group is configured. Such a memory is only a proposal until a
- * quorum of voters has signed it.
+ * quorum of voters (the hosts in `config.voters`) has signed it. A vote is a public key and a signature.
  *
  * A single host signs its own proposals. With several voters, the coordination store decides which of two competing facts wins,
- * and the voters sign the winner. A signature covers the memory's content (its `statement` hash), so an edit makes it a proposal
- * again.
+ * and the voters sign the winner. A signature covers a hash of the memory's content (the `statement`), so an edited memory
+ * becomes a proposal again.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { hex, type Json, sha256Hex } from '../../../core/kernel/index.ts';
@@ -19,9 +19,11 @@ import type { ScopeRegistry } from './scope-registry.ts';
 const CHECKED_MAX = 10_000;
 
 /**
- * Returns a function that checks whether a statement has a quorum of valid votes. It caches signature checks. With `anyReplica`
- * and no configured voters, any replica's vote counts. Otherwise each new replica of a shared store would add its own vote to
- * every memory.
+ * Returns a function that checks whether a statement has a quorum of valid votes. The function caches its signature checks.
+ *
+ * If no voters are configured, normally only this host's vote counts. `anyReplica` then accepts the vote of any replica. That is
+ * meant for replicas that sync through a shared database, where each new replica would otherwise add its own vote to every
+ * memory.
  */
 export function createQuorumCheck(
   config: Pick<MemoryConfig, 'voters' | 'quorum'>,
@@ -79,6 +81,7 @@ export class Certificates implements MemoryPart {
     const entry = this.#scopes.findByEntryId(id)?.read(id) ?? null;
     // An author shown as `key/...` means that the signing key may not use the name it claimed. Never vote for such a memory.
     if (entry?.proposed !== true || entry.author.startsWith('key/')) return;
+    // The arbiter `ledger` means that this host decides alone, without the coordination store.
     if (this.#config.arbiter === 'ledger') return this.#vote(id, turn);
     if (this.#inFlight.has(key)) return;
     this.#inFlight.add(key);
