@@ -1,7 +1,7 @@
 /**
- * Checkpoints of a memory scope: a signed Merkle root over its sorted records, taken at a frontier (the length of every log). A
- * replica at the same frontier can use one to verify that it derived the same state. The 64-bit digests used in a sync can detect
- * a difference, but only a checkpoint rules one out cryptographically.
+ * Checkpoints of a memory scope. A checkpoint is a signed Merkle root over the scope's sorted records (one per memory), taken at
+ * a frontier (the length of every log). Another replica at the same frontier can use it to verify that it derived the same state.
+ * A sync compares only 64-bit digests, which can detect a difference but cannot rule one out cryptographically.
  */
 import { concat, equalBytes, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -26,8 +26,8 @@ export interface Checkpoint {
 }
 
 /**
- * Encodes a record identically on every replica: its id, then the position, timestamp and value of each live (not superseded)
- * item.
+ * Encodes a record identically on every replica: its id, then the position, timestamp and value of each live item. An item is one
+ * field change of an operation, and is live until a later operation supersedes it.
  */
 export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
   const writer = new ByteWriter();
@@ -47,6 +47,7 @@ export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
   return writer.toBytes();
 }
 
+/** Whether a record has live items. A record that never changed is stored as a plain number, and always has some. */
 function isLive(record: KeptRecord | null): boolean {
   return typeof record === 'number' || (record !== null && record.live.length > 0);
 }
@@ -55,6 +56,8 @@ function isLive(record: KeptRecord | null): boolean {
 export function sortedRecords(scope: Scope): readonly LocalDot[] {
   const sorted: LocalDot[] = [];
   for (const log of scope.logs.toSorted(compareLogs)) {
+    // `log.records` has the records from the compaction point `log.base` on. `log.early` has the records before and after that
+    // range.
     const early = [...log.early].filter(([, record]) => isLive(record)).map(([sequence]) => sequence);
     const dense = log.records.flatMap((record, i) => (isLive(record) ? [log.base + i] : []));
     const [older, later] = [early.filter((each) => each < log.base), early.filter((each) => each >= log.base)];

@@ -1,14 +1,16 @@
 /**
- * Merges the compacted prefix of an operation log with a peer's version of it. A compacted prefix (`CompactedLog`) keeps only some
- * operations, as rows, each with a bit mask of its items that are still live (not superseded).
+ * Merges the compacted prefix of an operation log with a peer's version of that prefix.
+ *
+ * An item is one field change of an operation, and is live until a later operation supersedes it. A compacted prefix
+ * (`CompactedLog`) covers the first `mark.length` operations of a log, but keeps only some of them, as rows. Each row has a bit
+ * mask of its live items. A `stripped` row has had its payload (the values) replaced by a hash.
  *
  * The longer prefix wins. An item that both prefixes cover stays live only if it is live in both. A payload that either side
  * erased stays erased.
  *
- * This is exact because every compaction is closed: a compacted operation supersedes only other compacted operations. One side's
- * masks therefore reflect everything that it compacted, their intersection reflects what either side compacted, and later
- * operations are applied as usual. Maximum and intersection are commutative, associative and idempotent, so the order of merges
- * does not matter.
+ * The result is exact because a compacted operation supersedes only other compacted operations. Each side's masks therefore
+ * reflect everything that it compacted, and their intersection reflects what either side compacted. Later operations are applied
+ * as usual. Maximum and intersection are commutative, associative and idempotent, so the order of merges does not matter.
  */
 import { concat, equalBytes } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
@@ -31,6 +33,7 @@ export function verifyCompactedLog(theirs: CompactedLog, scope: Scope): 'ok' | '
   for (const row of theirs.rows) {
     if (log === null || !hasOperation(log, row.sequence)) continue;
     const own = operationAsRow(log, row.sequence, 0);
+    // `low` and `high` are the start of the hash chain value after the operation. `ms` and `count` are its timestamp.
     if (own.low !== row.low || own.high !== row.high) return 'forked';
     if (own.ms !== row.ms || own.count !== row.count) return 'forged';
     if (own.stripped === row.stripped && equalBytes(own.bytes, row.bytes)) continue;
@@ -50,6 +53,7 @@ export function verifyCompactedLog(theirs: CompactedLog, scope: Scope): 'ok' | '
 export function mergeCompactedLog(theirs: CompactedLog, scope: Scope): CompactedLog {
   const log = scope.log(theirs.name);
   if (log === null) return theirs;
+  // `log.base` is the length of this replica's compacted prefix.
   const ours = log.base > 0 ? compactedPrefix(scope, log) : null;
   const [longer, shorter] = ours !== null && log.base >= theirs.mark.length ? [ours, theirs] : [theirs, ours];
   const others = new Map(shorter?.rows.map((row) => [row.sequence, row]));

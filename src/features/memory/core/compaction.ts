@@ -1,16 +1,20 @@
 /**
  * Compacts the operation logs of a memory scope, and encodes the compacted prefix of a log.
  *
- * An operation is stable once every replica has it. Of the stable operations, only those with a live (not superseded) item need
- * to be kept. They are kept as rows, without their neighbours, so the log's hash chain can no longer verify them. Rows are
- * therefore read only from the host's own store or from a peer's snapshot (see `compaction-merge.ts`).
+ * An operation changes fields of one record (a memory). Each field change is an item, which is live until a later operation
+ * supersedes it. A set of one operation's items is a bit mask. A `LocalDot` identifies an operation, or the record that it
+ * created. An operation refers to other logs by number, through its own log's table of referenced logs (`log.logs`).
+ *
+ * An operation is stable once every replica has it. Of the stable operations, only those with a live item need to be kept. They
+ * are kept as rows, without their neighbours, so the log's hash chain can no longer verify them. Rows are therefore read only
+ * from the host's own store or from a peer's snapshot (see `compaction-merge.ts`).
  *
  *   before   ○ ● ○ ○ ● ○ ○ ┊ ● ○ ●      ● live    ○ superseded
- *   after      ●     ●     ┊ ● ○ ●      ┊ compaction point: stable, and at the end of a signed batch
+ *   after      ●     ●     ┊ ● ○ ●      ┊ compaction point (`log.base`): stable, and at the end of a signed batch
  *
  * The last operation before the point is always kept (without its payload if superseded), because later timestamps are relative
- * to it. The compaction must be closed: no compacted operation may refer to an uncompacted one. If one does, its log's compaction
- * point moves back before it.
+ * to it. No compacted operation may refer to an uncompacted operation. If one does, its log's compaction point moves back before
+ * it.
  *
  *   compacted log   author · epoch · length · chain · signature · referenced logs · rows
  *   row             sequence · mask · ms · count · 8 bytes of the chain · erased flag · length · header and payload
@@ -31,12 +35,15 @@ const ALL = 0xffff_ffff;
  */
 export class Compaction {
   readonly #scope: Scope;
-  /** The compaction point of each log. The signature is kept here because a concurrent write may make the log discard it. */
+  /**
+   * The new compaction point of each log. It includes the signature at that point, because a concurrent write may make the log
+   * discard that signature.
+   */
   readonly #points: Map<Log, SignedHead> = new Map();
   /** By operation, the mask of its items that compacted operations supersede. */
   #supersededMasks: LargeMap<LocalDot, number> = new LargeMap();
   readonly #operation = new OperationReader();
-  /** The delete operation of each deleted record. */
+  /** For each deleted record, the operation that deleted it (its tombstone). */
   readonly #deleted: Map<LocalDot, LocalDot> = new Map();
   readonly #isSoleReplica: boolean;
   /** The number of operations that are eligible for compaction, in all logs. */
@@ -46,8 +53,8 @@ export class Compaction {
   readonly #work: Generator<void, void>;
 
   /**
-   * `stable` returns how many operations of a log every replica has. `portion` is roughly how many to compact, oldest logs first.
-   * `alone` means that no other replica can refer to the scope's records, so tombstones can be dropped too.
+   * `stable` returns how many operations of a log every replica has. `portion` is roughly how many operations to compact, oldest
+   * logs first. `alone` means that no other replica can refer to the scope's records, so tombstones can be dropped too.
    */
   constructor(
     scope: Scope,
@@ -89,7 +96,8 @@ export class Compaction {
     for (const [record, dot] of this.#deleted) this.#dropTombstone(record, dot);
     const rows = new Map<Log, KeptRows>();
     for (const [log, { length }] of this.#points) rows.set(log, yield* this.#selectRows(log, length));
-    // Give up if an author was revoked or a log was frozen in the meantime. The next compaction takes that into account.
+    // Give up if some of these operations became invalid in the meantime, because their author was revoked or signed two
+    // histories of a log. The next compaction takes that into account.
     const isStillValid = [...this.#points].every(([{ foldable, folded }, { length }]) => length <= Math.min(foldable, folded));
     if (!isStillValid || this.#scope.refolding) return;
     this.dropped = this.size;
@@ -97,7 +105,7 @@ export class Compaction {
     for (const log of this.#points.keys()) this.#scope.fold.onCompacted(log);
   }
 
-  /** Sets the log's compaction point to its last signature at or before `length`. */
+  /** Sets the log's compaction point to its last signature (`log.marks`) at or before `length`. */
   #setPoint(log: Log, length: number): void {
     const most = Math.min(length, log.folded, log.frozenAt ?? length);
     const end = log.marks.findLast((each) => each.length <= most);
@@ -128,6 +136,7 @@ export class Compaction {
     log.read(sequence, operation);
     const { logs } = this.#scope;
     const superseded: (readonly [LocalDot, number])[] = [];
+    // Triples of log number, sequence and mask. The first triple is the record's creation, and is skipped if its mask is empty.
     const targets = [operation.recordLog, operation.recordSeq, operation.creationMask, ...operation.supersedes];
     for (let i = operation.creationMask === 0 ? 3 : 0; i < targets.length; i += 3) {
       const target = logs[log.logs[targets[i]!]!]!;
@@ -143,7 +152,10 @@ export class Compaction {
     return true;
   }
 
-  /** Drops a deleted record entirely if its tombstone `dot` is all that is still live. */
+  /**
+   * Drops a deleted record entirely if its tombstone `dot` is all that is still live. `live` is a flat list of dot and mask
+   * pairs.
+   */
   #dropTombstone(record: LocalDot, dot: LocalDot): void {
     const live = this.#scope.fold.record(record)?.live;
     if (live?.length !== 2 || live[0] !== dot) return;
@@ -151,7 +163,10 @@ export class Compaction {
     this.#scope.fold.forget(record);
   }
 
-  /** Whether the operation just read supersedes an existing row of a log that this compaction does not change. */
+  /**
+   * Whether the operation in `#operation` supersedes a row that an earlier compaction kept, in a log that this compaction does
+   * not change.
+   */
   #supersedesOldRow(log: Log): boolean {
     const { recordLog, recordSeq, creationMask, supersedes } = this.#operation;
     const isRow = (number: number, sequence: number): boolean => {
@@ -167,6 +182,7 @@ export class Compaction {
   *#selectRows(log: Log, end: number): Generator<void, KeptRows> {
     const kept: number[] = [];
     const masks: number[] = [];
+    // The kept operations that have no live items, and so lose their payloads.
     const bare = new Set<number>();
     let names = 0;
     const keep = (sequence: number, items: number): void => {
@@ -272,8 +288,8 @@ export function writeCompactedLog(writer: ByteWriter, scope: Scope, log: Log): v
 }
 
 /**
- * Restores a compacted prefix from the host's own store. Read all prefixes first, then call `fold.clear`, then load later
- * operations.
+ * Restores a compacted prefix from the host's own store. The caller must restore the prefixes of all logs first, then call
+ * `scope.fold.clear()` to build the state from them, and only then load the later operations.
  */
 export function restoreCompactedLog(reader: ByteReader, scope: Scope): Log | null {
   const compacted = parseCompactedLog(reader, scope);
@@ -317,7 +333,10 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
   return sequence === base - 1 ? { name: { author, epoch }, mark: { length: base, chain, signature }, named, rows } : null;
 }
 
-/** Whether an operation refers only to its own log and to the first `names` entries in its log's table of referenced logs. */
+/**
+ * Whether an operation refers only to its own log and to the first `referencedLogCount` entries in its log's table of referenced
+ * logs.
+ */
 function refersToKnownLogs({ recordLog, supersedes, sources }: OperationReader, names: number): boolean {
   for (let i = 0; i < supersedes.length; i += 3) if (supersedes[i]! > names) return false;
   for (let i = 0; i < sources.length; i += 2) if (sources[i]! > names) return false;

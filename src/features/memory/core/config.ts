@@ -1,4 +1,7 @@
-/** The memory actor's configuration, with its defaults and validation. Omitted settings take their values from `DEFAULTS`. */
+/**
+ * The memory actor's configuration, with its defaults and validation. Omitted settings take their values from `DEFAULTS`. A
+ * conflict is a set of memories or revisions that contradict each other, and each competing value is a "side".
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { DEFAULT_TRUST } from '../trust/index.ts';
@@ -14,7 +17,10 @@ export interface MemoryConfig {
    */
   readonly functional: readonly string[];
   readonly trust: memory.TrustRules;
-  /** By author, the maximum authority of their memories for any reader, in thousandths. Must be the same on every host. */
+  /**
+   * By author, the maximum authority of their memories, in thousandths. Authority caps the confidence that any reader sees. Must
+   * be the same on every host.
+   */
   readonly ceilings: Readonly<Record<string, number>>;
   /** Addresses with full access to this host: `agent:<realm>/<path>` or `host:<realm>/<host>`. */
   readonly operators: readonly string[];
@@ -38,21 +44,22 @@ export interface MemoryConfig {
    * host.
    */
   readonly quota: Quota;
-  /** How long superseded operations are kept before compaction may drop them. */
+  /** How long operations that later ones have overwritten are kept before compaction may drop them. */
   readonly retention: Millis;
   /**
-   * Compaction stops waiting for a host that has been absent this long. When it returns, it gets a snapshot and keeps its own
-   * writes.
+   * Compaction stops waiting for a host that has been absent this long. When that host returns, it catches up from a snapshot and
+   * keeps its own writes.
    */
   readonly evictAfter: Millis;
   /**
-   * Public keys of the hosts that certify universal memories, `quorum` of which must sign. If empty, this host certifies alone.
+   * Public keys of the hosts that certify memories of the `universal` scope. Such a memory is only a proposal until `quorum` of
+   * them have signed it. If the list is empty, this host certifies alone.
    */
   readonly voters: readonly string[];
   readonly quorum: number;
   /**
-   * What decides when hosts need a single answer: the shared coordination store (`register`), or each host for itself (`ledger`).
-   * It picks the winner of two competing universal memories, and the host that handles a conflict.
+   * Who decides when hosts need a single answer: `register` means the shared coordination store, and `ledger` means each host for
+   * itself. The arbiter picks the winner of two competing universal memories, and the host that handles a conflict.
    */
   readonly arbiter: 'ledger' | 'register';
 }

@@ -1,10 +1,15 @@
 /**
- * Handles conflicts between memories that no rule resolves. Each one is stored, announced to the listeners, passed to the user's
- * conflict handler if there is one, and put to a person if its rule is `escalate`.
+ * Handles conflicts that no rule resolves. A conflict is a set of contradicting values, called sides, from several memories or
+ * from concurrent revisions of one memory. A `Verdict` here is a resolution: it selects a side, merges the sides, keeps them all,
+ * or gives new text.
  *
- * One host handles each conflict. It is elected through the coordination store or, without one, is the first in an order that all
- * hosts compute from the conflict's id. If it does not resolve the conflict within `askFor`, the next host takes over. A
- * resolution is an ordinary operation, so two concurrent ones are harmless.
+ * Each conflict is stored, announced to `config.listeners`, and passed to the user's conflict handler if there is one. If its
+ * rule is `escalate`, a person is asked too.
+ *
+ * One host handles each conflict. With a coordination store (`config.arbiter` is `register`), that host is elected. Otherwise all
+ * hosts compute the same order from the conflict's id, and the first host handles it. If a host does not resolve the conflict
+ * within `config.askFor`, the next host takes over. A resolution is an ordinary operation, so two concurrent resolutions are
+ * harmless.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
@@ -44,7 +49,7 @@ export class ConflictResolver implements MemoryPart {
   readonly #open: Map<string, memory.Conflict> = new Map();
   /** By conflict id, the coordination store key of the election that this host entered. */
   readonly #electionKeys: Map<string, string> = new Map();
-  /** The conflicts that the handler is working on. `#queued` has those that wait for it. */
+  /** The ids of the conflicts that the user's handler is working on. `#queued` has the ids of those that wait for the handler. */
   readonly #merging = new Set<string>();
   readonly #queued = new Set<string>();
 
@@ -65,7 +70,8 @@ export class ConflictResolver implements MemoryPart {
     const conflict = value as unknown as memory.Conflict;
     this.#open.set(key, conflict);
     if (!this.#needsDecision(conflict.kind)) return;
-    // The conflict may have arrived while a command had the memory open, so the handler has not seen it yet.
+    // Handle it again after a restart. The conflict may have arrived while a CLI command, which has no handler, had the memory
+    // open.
     const wait = this.#config.conflicts[conflict.kind] === 'escalate' ? this.#config.askFor : 0;
     out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + wait));
   }
@@ -107,8 +113,9 @@ export class ConflictResolver implements MemoryPart {
   }
 
   /**
-   * Withdraws a question that was not answered in time, which keeps all sides. If no question is open, the host ahead of this one
-   * has not resolved the conflict, so this one tries.
+   * Handles a conflict's timer. If a person was asked and has not answered, the question is withdrawn and all sides stay. If
+   * nobody was asked, the previous host has failed to resolve the conflict, so this host tries. If the conflict is closed, its
+   * election key is deleted.
    */
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
@@ -119,6 +126,7 @@ export class ConflictResolver implements MemoryPart {
     else this.#runElection(conflict, turn);
   }
 
+  /** Handles the result of an election (the key has a third segment) or of the user's handler (it does not). */
   outcome(key: string, outcome: Outcome, turn: Turn): void {
     const [, id = '', election] = key.split('/');
     if (election === undefined) {
@@ -168,6 +176,7 @@ export class ConflictResolver implements MemoryPart {
     }
   }
 
+  /** Starts the activity that passes the conflict to the user's handler. */
   #merge(open: memory.Conflict, { now, out }: Turn): void {
     const { sides = [] } = [...this.#scopes.getForWrite(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
     if (sides.length === 0) return; // resolved in the meantime
@@ -246,7 +255,8 @@ export class ConflictResolver implements MemoryPart {
     }
     const side = found.sides.find((each) => each.dot === selected?.dot);
     const winner = side?.engram ?? first!;
-    // A host cannot be an author in an agent's scope, so a handler's merge is attributed to the host's first operator.
+    // A host cannot be an author in an agent's scope, so a merge by the user's handler is attributed to the host's first
+    // operator.
     const author = selected?.author ?? (by === this.#host ? (this.#config.operators[0] ?? by) : by);
     const text = selected?.text ?? mergedText;
     if (text.length > memory.TEXT_CHARS_MAX) {
@@ -254,7 +264,8 @@ export class ConflictResolver implements MemoryPart {
       return errorAnswer('invalid', `${what}: choose a side, or give a shorter text`);
     }
     const confidence = selected?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
-    // The fact's object must reflect the resolution, instead of keeping one side's value.
+    // A fact has a subject, a relation and an object. The object must reflect the resolution, instead of keeping one side's
+    // value.
     const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
     const given = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
     const resolvedObject = selected?.object ?? (objects.size === 0 ? null : given);
@@ -268,8 +279,8 @@ export class ConflictResolver implements MemoryPart {
     const lost = found.sides.filter((each) => each.object !== side?.object).map(({ engram }) => engram);
     const repeated = entryIds.size > 1 ? scope.findDuplicates(lost) : [];
     for (const id of new Set([...entryIds, ...repeated])) if (id !== winner) scope.archive(id, true, now);
-    // A concurrent resolution may have archived this winner in favour of another. Unarchive it, so that the last resolution wins
-    // and one value always remains.
+    // A concurrent resolution may have archived this winner in favour of another side. Unarchive the winner, so that the last
+    // resolution wins and one value always remains.
     if (entryIds.size > 1) scope.archive(winner, false, now);
     const how = 'take' in verdict ? verdict.take : 'side' in verdict ? `side ${verdict.side}` : 'new words';
     this.#close(conflict.id, by, how, { now, out });
@@ -281,7 +292,8 @@ export class ConflictResolver implements MemoryPart {
     if (conflict === undefined) return;
     this.#open.delete(id);
     out.put(CONFLICT_TABLE, id, null);
-    // Keep the election key for a while, or hosts that see the conflict before its resolution would ask again.
+    // Keep the election key for a while. Otherwise a host that sees the conflict before its resolution would win a new election
+    // and ask again.
     out.timer(`${this.name}/${id}`, this.#electionKeys.has(id) ? now + this.#config.askFor : null);
     out.measure('skein_memory_conflicts_resolved_total', 1);
     for (const audience of this.#config.listeners) {
@@ -321,7 +333,8 @@ export class ConflictResolver implements MemoryPart {
 
 const OBJECT_CHARS_MAX = 200; // the contract's limit
 const SIDES_CHARS_MAX = 2 * memory.TEXT_CHARS_MAX; // all sides together must fit in a record, even after JSON escaping
-const MERGING_MAX = 16; // so that handlers that hang leave activity slots free for searches
+// Concurrent calls of the user's handler; limited so that calls that hang leave activity slots free for searches.
+const MERGING_MAX = 16;
 /** The retry delay while memory entries are still being derived, since they may include a resolution. */
 const CATCH_UP_MS: Millis = 50;
 

@@ -3,7 +3,10 @@
  *
  * Conflicts are derived from operations, not replicated. Replicas with the same operations find the same conflicts with the same
  * ids, so their notifications can be deduplicated. A resolution is an operation that supersedes the writes that its replica has
- * seen. A concurrent write that it has not seen opens a new conflict.
+ * seen. A concurrent write that the replica has not seen opens a new conflict.
+ *
+ * A fact is a memory with a subject, a relation and an object. An episode records events, and a skill records a procedure. The
+ * kinds of conflict are:
  *
  *   value     one field of a memory was written concurrently
  *   belief    a fact's object was written concurrently, or two facts disagree on a single-valued relation of one subject
@@ -15,7 +18,10 @@ import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { LiveAnswer, ConflictChoice } from './entry-derivation.ts';
 import type { Scope } from './scope.ts';
 
-/** How a kind of conflict is resolved. `escalate` asks a person, and shows all sides until they answer. */
+/**
+ * How a kind of conflict is resolved. `fork` leaves the conflict open and shows all competing values. `escalate` does the same,
+ * and also asks a person.
+ */
 export type ConflictRule = ConflictChoice | 'escalate';
 export type ConflictRules = Readonly<Record<memory.ConflictKind, ConflictRule>>;
 
@@ -68,8 +74,9 @@ export function answerKey({ object, validFrom, validTo }: memory.EngramRecord): 
 }
 
 /**
- * Selects at most `limit` of `sorted` (newest first) and keeps their order. The newest of each answer is selected before any
- * repetition, so that repeating one side cannot push the other out of a conflict.
+ * Selects at most `limit` elements of `sorted` (newest first) and keeps their order. `getAnswer` gives the value that an element
+ * claims. The newest element for each distinct value is selected before any duplicate, so that repeating one value cannot push
+ * another value out of a conflict.
  */
 export function representatives<T>(sorted: readonly T[], getAnswer: (each: T) => string, limit: number): readonly T[] {
   if (sorted.length <= limit) return sorted;
@@ -102,8 +109,8 @@ export function periodsOverlap(
 }
 
 /**
- * Returns the side that a verdict selects, or null if it selects no single existing side. `own` is this host's public key, which
- * defines `local` and `remote`.
+ * Returns the side that a resolution (`verdict`) selects, or null if it selects no single existing side. A side is `local` if it
+ * was signed with `ownKey`, this host's public key.
  */
 export function selectedSide(conflict: FoundConflict, verdict: memory.Verdict, own: Uint8Array): LiveAnswer | null {
   const { sides } = conflict;

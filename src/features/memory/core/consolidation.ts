@@ -1,6 +1,6 @@
 /**
- * Consolidates duplicate memories of a scope into one. The new memory lists the duplicates as its sources, so its authority is at
- * most the lowest of theirs, and the duplicates are archived.
+ * Consolidates duplicate memories of a scope into one new memory, and archives the duplicates. The new memory lists the
+ * duplicates as its sources. Its authority (the cap on its confidence) is therefore at most the lowest authority among them.
  *
  * A scope can be too large for one turn, so the job is a generator that yields the cost of each step. Jobs are not durable: a
  * crash ends them.
@@ -50,7 +50,8 @@ export class Consolidation implements MemoryPart {
     const denied = this.#entries.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     if (this.#scopes.get(name) === null) return errorAnswer('not-found', `scope ${name} is empty`);
-    // The merged memory would be only a proposal, yet it would archive the agreed one.
+    // In a scope that a consensus group decides, the merged memory would be only a proposal, yet the agreed memories would be
+    // archived.
     if (this.#scopes.get(name)!.isGoverned)
       return errorAnswer('denied', `a consensus group decides ${name}, so it cannot be consolidated`);
     const key = `${this.name}/${name}`;
@@ -74,6 +75,7 @@ export class Consolidation implements MemoryPart {
     at.out.timer(key, at.now + 1);
   }
 
+  /** Scans the scope and groups the memories with equal content. Then replaces each group of two or more with one memory. */
   *#run(name: string, incoming: Pick<MessageTurn, 'speaker' | 'envelope'>, turn: Job['turn']): Generator<number, void> {
     const idsByContent = new LargeMap<string, string[]>();
     const groups: string[][] = [];
@@ -89,8 +91,9 @@ export class Consolidation implements MemoryPart {
       if (idsByContent.size >= SEEN_MAX) break;
       const entry = scope.readRecord(record);
       yield 1 + Math.ceil((entry?.sources.length ?? 0) / SOURCES_PER_STEP);
+      // Skip memories that are archived or in an open conflict, and records of trust between agents.
       if (entry === null || entry.archived || entry.contested || entry.relation?.startsWith('trust:') === true) continue;
-      if (entry.document !== null) continue; // equal text does not imply equal documents
+      if (entry.document !== null) continue; // a memory can have an attached document, which may differ even if the text is equal
       if (entry.type === 'semantic' || entry.type === 'episodic') addToGroup(entry);
     }
     for (const ids of groups) {
@@ -120,7 +123,8 @@ export class Consolidation implements MemoryPart {
     const confidence = Math.max(...duplicates.map((each) => each.confidence));
     const sources = duplicates.map(({ id }) => id);
     const fact = { text, subject, relation, object, validFrom, validTo };
-    const links = duplicates.flatMap((each) => each.links).slice(0, 64); // the limit for one write; the sources keep the rest
+    // 64 is the most links that one write may have; the other links stay on the archived duplicates.
+    const links = duplicates.flatMap((each) => each.links).slice(0, 64);
     const draft = { type: 'semantic', ...fact, tags, links, confidence, sources, origin: name + CONSOLIDATED } as const;
     const learned = this.#entries.learn(incoming, name, draft);
     return learned.ok ? learned.id! : null;

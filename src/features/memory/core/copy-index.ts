@@ -1,19 +1,23 @@
 /**
- * An index from a memory to its copies and to the memories that list it as a source (together, its "followers"), so that an
- * erasure can reach them.
+ * An index from a memory to its "followers", so that an erasure of the memory can reach them. A follower either contains the
+ * memory's text, because it was copied or merged from it, or cites the memory in its `sources`.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 
-/** Stores the lineage of withdrawn copies. They no longer have an entry, but their text is still in the log. */
+/**
+ * Stores the lineage of copies that were withdrawn (deleted but not erased). They no longer have an entry, but their text is
+ * still in the log.
+ */
 const COPY_TABLE = 'copy';
-/** The suffix of the `origin` of a consolidated memory, which has the same text as all its sources. */
+/** The suffix of the `origin` of a consolidated memory: one that replaces several duplicates, and lists them as its sources. */
 export const CONSOLIDATED = '#consolidated';
-/** The kind of link from a merged memory to a side of the conflict whose text it includes. */
+/** When contradicting memories are merged, the result links with this kind to each memory whose text it includes. */
 export const MERGED_FROM = 'merged-from';
 /** Extracts the original's id from the `origin` of a copy. */
 const COPIED = /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/;
 
+/** Where a memory came from. `origin` says what it was copied from, for example `<scope>#<id>`. */
 export type Lineage = {
   readonly origin: string | null;
   /** The memories whose text this one contains. */
@@ -33,7 +37,7 @@ export class CopyIndex {
     this.#add(key, value as Lineage);
   }
 
-  /** Indexes a memory. Returns those of its originals that were not known before. */
+  /** Indexes a memory. Returns the ids of its originals that were not indexed for it before. */
   index(entry: memory.EngramRecord): readonly string[] {
     const { id, origin, sources } = entry;
     if (origin === null && sources.length === 0) return [];
@@ -82,7 +86,7 @@ export function isConsolidated({ origin }: memory.EngramRecord): boolean {
   return origin?.endsWith(CONSOLIDATED) === true;
 }
 
-/** Returns the ids of the conflict sides that were merged into this memory. */
+/** Returns the ids of the contradicting memories that were merged into this memory. */
 export function mergedSideIds({ links, sources }: memory.EngramRecord): readonly string[] {
   return links.flatMap(({ kind, to }) => (kind === MERGED_FROM && sources.includes(to) ? [to] : []));
 }

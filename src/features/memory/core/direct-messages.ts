@@ -1,7 +1,10 @@
 /**
- * The part of the memory actor that handles direct messages between agents: tell, ask and broadcast. A told fact becomes a memory
- * of the recipient, with the sender as its origin. A question has a deadline, after which the asker gets a null answer. The
- * durable `question` table records which agent waits for which, but no message text.
+ * The part of the memory actor that handles direct messages between agents: tell, ask and broadcast. A message that is told
+ * becomes a memory of the recipient, with the sender as its origin. A question has a deadline, after which the asker gets a null
+ * answer. The durable `question` table records which agent waits for an answer from which other agent, but no message text.
+ *
+ * All three travel as a `ToldEvent`. A question has an id (`question`) and a deadline (`until`), an answer has only the id, and a
+ * plain message has neither.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';

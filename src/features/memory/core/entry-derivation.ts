@@ -1,9 +1,14 @@
 /**
  * Maps a memory to the fields of a replicated record, and derives the entry that readers see (`EngramRecord`) from such a record.
  *
- * Everything in an entry is derived from the record's live (not superseded) writes: which of several concurrent values, or
- * "answers", is shown, whether it is contested, and its dates. Each write names its author. If its signing key may not use that
- * name, the author is shown as `key/<prefix>` instead. Confidence and authority are in thousandths.
+ * A record is identified by the id (`LocalDot`) of the operation that created it. A write to a field is live until a later write
+ * supersedes it, so concurrent writes leave several live values, called "answers". The entry is derived from the live writes
+ * alone: which answer is shown, whether the entry is contested, and its dates.
+ *
+ * Each write names its author. If the write's signing key may not use that name, the author is shown as `key/<prefix>` instead.
+ * Confidence says how sure the author is, and authority is a cap on confidence that a memory inherits from its sources. Both are
+ * in thousandths. A memory of the `universal` scope is `proposed` until a quorum of hosts has signed a hash of it (its
+ * "statement").
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
@@ -28,7 +33,8 @@ const RECORD_CHARS_MAX = 250_000; // for a whole entry, below the size limit of 
 const VALUES_MAX = 16; // competing values in an entry; a conflict lists no more than this
 
 /**
- * The fields of a memory and their CRDT kinds (see `FieldKind`). Append only, because operations refer to a field by its index.
+ * The fields of a memory and their CRDT kinds: `lww` is last writer wins, `mvr` is a multi-value register, and `aw-set` is an
+ * add-wins set. Append only, because operations refer to a field by its index.
  */
 export const ENTRY_FIELDS: readonly FieldTerms[] = [
   { name: 'type', kind: 'lww' },
@@ -52,7 +58,10 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   { name: 'failed', kind: 'counter' },
   { name: 'origin', kind: 'lww' },
   { name: 'expires', kind: 'lww' },
-  /** `[id, first]`: the skill version that this one improves, and the skill's first version. */
+  /**
+   * `[improved, first]`: the ids of the skill (procedural memory) version that this version improves, and of the skill's first
+   * version.
+   */
   { name: 'refines', kind: 'lww' },
   /** Ids of conflicts that were resolved by keeping all sides. */
   { name: 'kept', kind: 'aw-set' },
@@ -61,7 +70,7 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   /** `read` means that the memory was shared read-only. */
   { name: 'permission', kind: 'lww' },
   { name: 'document', kind: { custom: YJS } },
-  /** `[key, at, author]` of an imported entry. */
+  /** `[key, at, author]` of an imported entry: its identifying key, and its time and author according to the imported file. */
   { name: 'imported', kind: 'lww' },
 ];
 
@@ -96,9 +105,12 @@ export interface EntryDraft {
 
 const MAIN_FIELDS = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
 const EXTRA_FIELDS = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
-export const CHANGES_PER_WRITE = 28; // an operation's item mask has 32 bits; further changes go into further operations
+export const CHANGES_PER_WRITE = 28; // an operation can hold at most 32 changes; further changes go into further operations
 
-/** Converts a draft to field changes, in batches of one operation each. With `creates`, null values are left out. */
+/**
+ * Converts a draft to field changes, in batches of one operation each. If the draft `creates` a new memory, null values are left
+ * out.
+ */
 export function draftToChanges(draft: EntryDraft, creates = false): readonly (readonly Change[])[] {
   const changes: Change[] = [];
   for (const field of [...MAIN_FIELDS, ...EXTRA_FIELDS]) {
@@ -159,7 +171,7 @@ export interface DerivationRules {
   readonly certified: (scope: Scope, statement: Uint8Array, votes: readonly Value[]) => boolean;
   /** Set in a consensus group. Returns the hash that its members sign for a memory. */
   readonly groupStatement?: ((entry: memory.EngramRecord) => Uint8Array) | undefined;
-  /** Returns `named` if this key may write under that name, otherwise null. */
+  /** Returns the agent name `named` if this signing key may write under that name, otherwise null. */
   readonly speaker: (key: Uint8Array, named: string) => string | null;
   /** Returns an author's maximum authority. It must be the same on every replica, or they would choose different values. */
   readonly ceiling: (author: string) => number;
@@ -206,6 +218,7 @@ export interface DerivedEntry {
   readonly engram: memory.EngramRecord;
 }
 
+/** Returns the conflict rule for a memory, given its type and whether it is a fact (has a subject and a relation). */
 type Choices = (type: memory.MemoryType, fact: boolean) => ConflictChoice;
 
 /** Selects the value to show, and returns it with the alternatives. Returns null if the record is deleted or unreadable. */
@@ -422,7 +435,7 @@ function concatenateAnswers(answers: readonly LiveAnswer[]): string {
     .slice(0, memory.TEXT_CHARS_MAX);
 }
 
-/** Returns the value that an item's operation wrote to another field. */
+/** Returns the value that the operation behind a live write also wrote to `field`, or undefined if there is none. */
 function siblingValue(field: FieldView | undefined, { log, sequence }: LiveItem): Value | undefined {
   return field?.items.find((each) => each.log === log && each.sequence === sequence)?.value;
 }
@@ -446,8 +459,8 @@ function memoryType(value: Value): memory.MemoryType {
 }
 
 /**
- * Returns the epistemic status. A stored `[status, hash]` pair is a verification result, and applies only while the content still
- * has that hash. A plain `verified` without a hash is ignored.
+ * Returns how the memory is known, such as observed or inferred. A stored `[status, hash]` pair is the result of another agent's
+ * verification, and applies only while the content still has that hash. A plain `verified` without a hash is ignored.
  */
 function readStatus(view: RecordView, content: EntryContent): memory.EpistemicStatus {
   const value = fieldValue(view, 'status');

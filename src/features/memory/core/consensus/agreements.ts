@@ -1,9 +1,11 @@
 /**
  * Certifies memories of the `universal` scope in a consensus group. Every such memory is a proposal for a slot, which is one
- * instance of Raft, Paxos or PBFT. Each member signs the proposal that the protocol decides. Once the memory's record has a
- * quorum of signatures, every replica that receives it treats it as agreed.
+ * instance of Raft, Paxos or PBFT. A slot decides on the value `<memory id> <statement>`, where the statement is a hash of the
+ * memory's content. Each member then signs that statement. Once the memory has a quorum of signatures, every replica that
+ * receives it treats it as agreed.
  *
- * A `question` is the subject and relation of a fact. Its decisions form a chain in which each memory replaces the previous one.
+ * A `question` is the subject and relation of a fact. The decisions on one question form a chain: the first slot decides the
+ * first memory, and each later slot decides which memory replaces the previous winner.
  */
 import { type memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
@@ -16,7 +18,7 @@ import type { ScopeRegistry } from '../scope-registry.ts';
 import { type Group, memberIndex, type Proposal, buildProposal, slotId } from './group.ts';
 import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 
-/** The ids of the proposals that this member has neither signed nor seen lose. */
+/** The table of the proposals that are still pending here: this member has not signed them, and has not seen them lose. */
 const PENDING_TABLE = 'consensus-pending';
 /** The id of the group whose rules were used to derive the stored memories. */
 const GROUP_TABLE = 'consensus-group';
@@ -56,6 +58,7 @@ export class Agreements implements MemoryPart {
   readonly #queued: Set<string> = new Set();
   /** Members whose last message had a different group id. */
   readonly #misconfigured: Set<string> = new Set();
+  /** Whether the stored memories were derived under this group's rules (see `#join`). */
   #hasJoined = false;
 
   constructor(scopes: ScopeRegistry, group: Group, host: string, primitives: Crypto, keys: KeyPair) {
@@ -146,7 +149,10 @@ export class Agreements implements MemoryPart {
     };
   }
 
-  /** Derives all universal memories again. Those certified before the group existed become proposals. */
+  /**
+   * Runs once when the group is new or has changed. Derives all universal memories again under the group's rules, so that
+   * memories certified before the group existed become proposals.
+   */
   #join({ out }: Turn): void {
     for (const name of this.#scopes.withPartitions('universal'))
       if (this.#scopes.get(name) !== null) this.#scopes.getForWrite(name, out).invalidateAll();
@@ -183,12 +189,13 @@ export class Agreements implements MemoryPart {
       this.#slots.learn(slot, `${id} ${statement}`, turn);
       this.#proceed(slot, turn);
     }
-    // Archive a replaced memory that arrived after its replacement, or that a replica restored.
+    // Archive a memory that has been replaced. It can be unarchived here if it arrived after its replacement, or if a replica
+    // restored it.
     if (!entry.archived && this.isReplaced(id)) this.#scopes.getForWrite(scope.name, turn.out).archive(id, true, turn.now);
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
-      // This member missed an earlier decision in the chain. Ask for it, because that memory may have been erased and never
-      // arrive.
+      // This member missed an earlier decision in the chain. Ask the group for that decision, because the memory that won may
+      // have been erased and would then never arrive through a sync.
       const missing = slotId(this.#group, question, chain.at(-1) ?? null);
       this.#wait(id, missing, turn);
       this.#slots.inquire(missing, turn);
@@ -207,6 +214,7 @@ export class Agreements implements MemoryPart {
     this.#finish(id, turn);
   }
 
+  /** Proposes, in the slot, every memory that waits for it. */
   #start(slot: string, turn: Turn): void {
     this.#queued.delete(slot);
     for (const id of this.#waiting.get(slot) ?? []) {

@@ -35,8 +35,8 @@ export function makeGroup(protocol: Protocol, cards: Group['members'], quorum: n
 }
 
 /**
- * Returns the host's index in the group, or -1 if it is not a member. The address must match as well as the key, because the same
- * key under another address has a different store, without the member's votes.
+ * Returns the host's index in the group, or -1 if it is not a member. The address must match as well as the key. A host with the
+ * same key but another address has a different store, which lacks the votes that the member has cast.
  */
 export function memberIndex({ members }: Group, host: string, publicKey: Uint8Array): number {
   return members.findIndex((each) => each.host === host && each.key === hex(publicKey));
@@ -51,8 +51,8 @@ export function buildProposal(group: Group, entry: memory.EngramRecord): Proposa
 }
 
 /**
- * Returns the key on which facts compete, or null for a memory that competes with no other. Trust evidence never competes,
- * because its subject is an agent, which can have many verifications.
+ * Returns the key on which facts compete, or null for a memory that competes with no other. Memories with a `trust:` relation
+ * never compete: they record that an agent's claim was checked, and there can be many of them about one agent.
  */
 export function questionKey({ subject, relation }: Pick<memory.EngramRecord, 'subject' | 'relation'>): string | null {
   return subject === null || relation?.startsWith('trust:') === true ? null : `fact ${factKey(subject, relation ?? 'is')}`;

@@ -56,13 +56,14 @@ export function viewChangeText(view: number, prepared: Certificate | null): stri
 export class Pbft implements Instance<Message> {
   readonly #environment: PbftEnvironment;
   #state: PbftState;
+  /** The values that this replica has validated itself, through `propose`. */
   readonly #candidates: Set<string> = new Set();
   /** Only each member's latest message of a type is kept, so a faulty member cannot exhaust RAM. */
   readonly #votes: Readonly<Record<Vote['type'], Map<number, Vote>>> = { prepare: new Map(), commit: new Map() };
   readonly #viewChanges: Map<number, ViewChange> = new Map();
   /**
-   * The value of this view's valid pre-prepare. `isCarried` means that an earlier view prepared it, so honest members have
-   * checked it.
+   * The value of this view's valid pre-prepare. `isCarried` means that the value was prepared in an earlier view. Honest members
+   * have then validated it, so this replica may vote for it even if it is not in `#candidates`.
    */
   #offer: { readonly value: string; readonly isCarried: boolean } | null = null;
   #viewEnds: Millis | null = null;
@@ -105,8 +106,8 @@ export class Pbft implements Instance<Message> {
 
   receive(from: number, message: Message, now: Millis): void {
     if (this.decided !== null) {
-      // Tell a lagging member the decision, but not in reply to a commit, which is usually just late. A member that is stuck also
-      // resends other messages.
+      // Tell a lagging member the decision. Do not reply to a commit, which is usually just late: a member that is really stuck
+      // also resends other messages, and gets the decision in reply to those.
       if (message.type !== 'decided' && message.type !== 'commit') this.announce(from);
       return;
     }
@@ -130,8 +131,8 @@ export class Pbft implements Instance<Message> {
   }
 
   /**
-   * Validates a pre-prepare: a quorum must have entered the view, and the value must match their latest prepared certificate, if
-   * any.
+   * Validates a pre-prepare. A quorum must have entered its view. If any of those members has a prepared certificate, the value
+   * must match the latest such certificate.
    */
   #isNewView({ view, value, viewChanges }: PrePrepare): boolean {
     if (view === 0) return viewChanges.length === 0;
@@ -191,6 +192,7 @@ export class Pbft implements Instance<Message> {
     if (commits !== null) this.#decide(commits);
   }
 
+  /** Returns the highest view that at least this many members have entered. */
   #viewReachedBy(members: number): number {
     if (this.#viewChanges.size < members) return 0;
     return [...this.#viewChanges.values()].map(({ view }) => view).toSorted((a, b) => b - a)[members - 1]!;

@@ -17,7 +17,8 @@ import { Pbft, type PbftState } from './pbft.ts';
 export const SLOT_TABLE = 'consensus-slot';
 /** The prefix of a slot's timer and activity keys. */
 export const SLOT_KEY = 'consensus/slot/';
-const IDLE_MAX = 1024; // instances that only other members have started; evicting one is like restarting it
+// Cached protocol instances for slots in which this replica has not proposed; an evicted one is restored from its saved state.
+const IDLE_MAX = 1024;
 const VERIFIED_MAX = 4096;
 const ENGINE_RETRY_MS: Millis = 500;
 
@@ -32,7 +33,7 @@ export class Slots {
   readonly #keys: KeyPair;
   readonly #states: Map<string, Json> = new Map();
   readonly #instances: Map<string, Instance<Message>> = new Map();
-  /** The slots that this replica is trying to decide, each with its first candidate. */
+  /** The slots that this replica is trying to decide, each with the first value that this replica proposed. */
   readonly #active: Map<string, string> = new Map();
   /** A cache of verified signatures. The same ones recur in every certificate of a view change. */
   readonly #verified: Set<string> = new Set();
@@ -72,8 +73,8 @@ export class Slots {
   }
 
   /**
-   * Records a decision that was proved outside the protocol. Ignored for PBFT, which needs the commit certificate to pass on to
-   * others.
+   * Records a decision that was proved outside the protocol, by a quorum of signatures on the winning memory. This does nothing
+   * for PBFT, where a replica needs the commit certificate in order to pass the decision on to others.
    */
   learn(slot: string, value: string, { out }: Turn): void {
     if (this.#group.protocol === 'pbft') return;
@@ -94,6 +95,7 @@ export class Slots {
     } else for (const to of this.#group.members.keys()) if (to !== this.#self) this.#send(to, { slot }, turn);
   }
 
+  /** Handles a member's message. One without a protocol message comes from `inquire`, and is answered with the decision. */
   receive(from: number, { slot, ...messages }: memoryConsensus.ConsensusMessage, turn: Turn): void {
     const { protocol } = this.#group;
     if (protocol === 'raft' || from === this.#self) return;
@@ -128,6 +130,9 @@ export class Slots {
     );
   }
 
+  /**
+   * Calls `use` with the slot's protocol instance, creating it if needed. Then sets its timer and trims the cache of instances.
+   */
   #withInstance(slot: string, turn: Turn, use: (instance: Instance<Message>) => void): void {
     this.#turn = turn;
     const instance = this.#instances.get(slot) ?? this.#create(slot);
