@@ -1,10 +1,12 @@
 /**
  * The part of the memory actor that handles an agent's requests on individual memories: learn, record an episode, attend (add a
- * short-lived `instant` memory), revise, archive, retract, erase, promote to a wider scope, refine a skill, and verify another
- * agent's claim.
+ * short-lived `instant` memory), revise, archive, retract, erase, promote to a wider scope, refine a skill (a procedural memory),
+ * and verify another agent's memory. Retracting, or withdrawing, deletes a memory but leaves its text in the log. Erasing removes
+ * the text too.
  *
- * It checks access, and takes the author from the request's sender. A memory's authority (the cap on its confidence, in
- * thousandths) never exceeds that of its sources.
+ * This part checks access, and takes the author from the request's sender (`speaker`). A memory's authority (the cap on its
+ * confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope belongs to one
+ * conversation or process of an agent, or to one end user.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
@@ -37,17 +39,20 @@ import type { WriteResult } from './writer.ts';
 const INSTANT_TTL_MS: Millis = 600_000;
 const INSTANT_MAX = 64; // instant memories per agent instance; the oldest expires when there are more
 
-/** Changing one of these fields would invalidate the signatures of a consensus group. */
+/** The fields that a consensus group signs when it agrees on a memory. Changing one would invalidate those signatures. */
 const AGREED_FIELDS = ['text', 'subject', 'relation', 'object', 'validFrom', 'validTo', 'events', 'document'] as const;
 
-/** The content of a write request. Its `instance` has already been used to identify the sender, and `document` is in base64. */
+/** The content of a write request. `instance` is not stored, because it only identifies the sender. `document` is in base64. */
 type EntryInput = Omit<EntryDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
 
 export class EntryRequests implements MemoryPart {
   readonly name = 'engram';
   readonly rights: PolicyCheck;
   readonly erasures: Erasures;
-  /** Whether the consensus group has replaced a memory. The actor sets this if there is a group. */
+  /**
+   * Whether the consensus group has agreed on a newer memory that replaces this one. The actor sets this function if there is a
+   * group.
+   */
   isReplaced: (id: string) => boolean = () => false;
   readonly #scopes: ScopeRegistry;
   readonly #config: MemoryConfig;
@@ -126,6 +131,7 @@ export class EntryRequests implements MemoryPart {
     this.erasures.changed(refreshed, turn);
   }
 
+  /** Handles a timer of an erasure, or retracts an instant memory that has expired. */
   timer(key: string, turn: Turn): void {
     if (this.erasures.timer(key, turn)) return;
     const { now, out } = turn;
@@ -144,7 +150,7 @@ export class EntryRequests implements MemoryPart {
     return ids.toReversed().flatMap((id) => this.#scopes.get(scope)?.read(id) ?? []);
   }
 
-  /** Creates a memory in the scope `named`, with the sender as its author, if the sender may write there. */
+  /** Creates a memory in `requestedScope`, with the sender as its author, if the sender may write there. */
   learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
     return isVerdict(input.relation) ? errorAnswer('invalid', DIRECT_VERDICT_MESSAGE) : this.#learn(incoming, named, input);
   }
@@ -163,7 +169,10 @@ export class EntryRequests implements MemoryPart {
     return toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft }, now));
   }
 
-  /** Checks access, policy, the primary and the region. Returns the error, or null if the write is allowed. */
+  /**
+   * Checks access and policy, that this host is the scope's single writer (its primary) if the scope has one, and that this host
+   * is in the scope's region. Returns the error, or null if the write is allowed.
+   */
   #checkWrite(requester: Requester, name: string, incoming: MessageTurn): memory.MemoryAnswer | null {
     const { out, now } = incoming;
     const settings = this.#scopes.settings(name);
@@ -225,6 +234,10 @@ export class EntryRequests implements MemoryPart {
     return scope !== null && mayRead(requester, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
   }
 
+  /**
+   * Checks that the sender may make this change to an existing memory, and then calls `write`. `input` is empty for changes that
+   * leave the content alone, such as archiving.
+   */
   #change(
     id: string,
     incoming: MessageTurn,
@@ -250,7 +263,7 @@ export class EntryRequests implements MemoryPart {
         `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
       );
     }
-    // Without the merge function, this write would replace all concurrent edits of the document.
+    // Without the Yjs merge function, this write would replace all concurrent edits of the memory's attached document.
     if (input.document !== undefined && !this.#scopes.hasFold(YJS)) {
       return errorAnswer('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
     }
@@ -280,12 +293,13 @@ export class EntryRequests implements MemoryPart {
       return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
     }
     const author = entry?.author ?? (scope.wasCreatedBy(id, requester.name) ? requester.name : 'another agent');
-    // An end user's memories belong to all agents that act for them.
+    // An end user's memories belong to all agents that act for that user.
     if (!isUserScope(scope.name) && !mayDelete(requester, author, this.#scopes.settings(scope.name))) {
       return errorAnswer('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
     }
     const refused = this.#checkWrite(requester, scope.name, incoming);
     if (refused !== null) return refused;
+    // `kept` lists the memories with the same text that cannot be erased.
     const { written, kept } = this.erasures.begin(scope.name, id, copies, requester, incoming);
     const answer = toWriteAnswer(scope, written);
     if (!answer.ok) return answer;
@@ -352,7 +366,10 @@ export class EntryRequests implements MemoryPart {
     return this.learn(incoming, before.scope, content);
   }
 
-  /** Stores a verification as an ordinary memory and updates the claim's status. An author cannot verify their own claim. */
+  /**
+   * Records whether another agent's memory (the claim) is correct. The result is stored as an ordinary memory, and the claim's
+   * status is updated. An author cannot verify their own claim.
+   */
   #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
     const claim = this.readIfAllowed(id, requester);
@@ -371,11 +388,15 @@ export class EntryRequests implements MemoryPart {
   }
 }
 
-/** The relations of verifications that confirm and refute a claim. The subject is the claim's author, and the object its id. */
+/**
+ * The relations of the memories that record a verification: the claim was confirmed, or refuted. Such a memory's subject is the
+ * claim's author, and its object is the claim's id.
+ */
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
 const DIRECT_VERDICT_MESSAGE = 'a verification cannot be written directly: call verify() on a memory of another agent';
 
+/** Whether a memory with this relation records a verification. */
 export function isVerdict(relation: string | null | undefined): boolean {
   return relation === TRUST_HOLDS || relation === TRUST_FAILS;
 }

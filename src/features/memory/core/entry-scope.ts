@@ -1,10 +1,15 @@
 /**
- * The memory entries of one scope on this host. It sits on top of the replicated `Scope`: it turns requests into operations,
- * derives the entries that readers see (`EngramRecord`), and detects conflicts. The caller is responsible for access control.
+ * The memory entries of one scope on this host. This class sits on top of the replicated `Scope`: it turns requests into
+ * operations, derives the entries that readers see (`EngramRecord`), and detects conflicts. The caller is responsible for access
+ * control.
  *
- * A record is identified by the `LocalDot` (operation id) that created it, and `fold` holds its live writes. Records that can
- * conflict with each other form a group: facts with the same subject and single-valued relation, or versions of one skill.
- * Authority, in thousandths, caps the confidence of a memory, and never exceeds that of its sources.
+ * - A record is the replicated state of one memory, kept in `scope.fold`. It is identified by the `LocalDot` of the operation
+ * that created it: the log's index times `DOTS_PER_LOG`, plus the sequence number.
+ * - An answer is one current value of a record. Concurrent writes leave several answers, which conflict.
+ * - A group is a set of records that can conflict with each other: facts with the same subject and single-valued relation, or
+ * versions of one skill (a procedural memory). The conflict rule `fork` leaves a conflict open.
+ * - Authority, in thousandths, caps the confidence of a memory. It never exceeds that of the memories cited as its sources.
+ * - The backlog is the queue of records whose entries are out of date. Its stored recovery mark lets it be rebuilt after a crash.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { equalBytes, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -70,9 +75,9 @@ export interface EntryChanges {
 }
 
 const TEXT_CHARS = 2048; // this much text costs as much to process as one more entry
-const LOCAL_WRITES_MAX = 32; // local writes of one input that are derived at once; the rest follow from the backlog
+const LOCAL_WRITES_MAX = 32; // how many of one input's local writes are derived at once; the rest wait in the backlog
 const GROUP_MAX = 16; // members of a group that are compared; a conflict lists no more than this
-const CHANGED_MAX = 8; // further changed members that are derived in the same turn
+const CHANGED_MAX = 8; // how many changed members beyond `GROUP_MAX` are derived in the same turn
 
 interface RefreshResult {
   readonly engrams: Map<LocalDot, memory.EngramRecord | null>;
@@ -89,16 +94,17 @@ interface SourceDependents {
 
 /** Records that can conflict with each other. */
 interface Group {
-  /** All members, each with its `answerKey`. */
+  /** All members, each with its `answerKey`, which is equal for facts with the same object and validity period. */
   readonly all: Map<LocalDot, string>;
   /** The members that are compared, newest first. Every replica selects the same ones. */
   newest: readonly LocalDot[];
-  /** The values with a start date among those members. Each one ends the validity of earlier values. */
+  /** The values of the `newest` members that have a `validFrom`. Such a value ends the validity of earlier values. */
   starts?: readonly DatedValue[];
 }
 
 /**
- * A member of a group. `improves` is the skill version that it refines, and `kept` the conflicts resolved by keeping all sides.
+ * A member of a group. `improves` is the id of the skill version that it refines. `kept` has the ids of the conflicts that were
+ * resolved by keeping all values, and so must not open again.
  */
 interface Member {
   readonly record: LocalDot;
@@ -111,7 +117,10 @@ interface Member {
 export class EntryScope {
   readonly scope: Scope;
   readonly logs: ScopeLogs;
-  /** Whether this host may start writing this log. A replica that has not loaded all stored logs must check the store. */
+  /**
+   * Whether this host may start writing to a new log. A replica that has not loaded all stored logs replaces this function with
+   * one that checks that the store has no log of that name.
+   */
   mayStartLog: (log: Log) => boolean = () => true;
   readonly #keys: KeyPair;
   readonly #rules: ScopeRules;
@@ -162,7 +171,8 @@ export class EntryScope {
   }
 
   /**
-   * Returns the ids of the facts with the same value as one of these, including those that the conflict was too large to list.
+   * Returns the ids of all facts in the same group that have the same value as one of `ids`. A conflict lists only a limited
+   * number of facts, so this can find more.
    */
   findDuplicates(ids: readonly string[]): readonly string[] {
     const records = ids.flatMap((id) => parseEntryId(this.scope, id) ?? []);
@@ -208,7 +218,7 @@ export class EntryScope {
     return [...records].some((each) => this.#derive(each)?.engram.sources.includes(id) === true);
   }
 
-  /** Returns the hash that a vote for this memory signs, or null if the memory is not readable. */
+  /** Returns the hash that a host signs to certify this universal memory, or null if the memory is not readable. */
   statement(id: string): Uint8Array | null {
     const record = parseEntryId(this.scope, id);
     const view = record === null ? null : this.scope.read(record);
@@ -248,8 +258,10 @@ export class EntryScope {
     if (dot === null) return false;
     const [log, sequence] = [this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!, dot % DOTS_PER_LOG];
     if (sequence >= log.length || this.#rules.speaker(log.name.author, author) !== author) return false;
+    // Compaction has dropped the creating operation.
     if (log.row(sequence) === -1) return true;
     if (this.scope.fold.targetRecord(dot) !== dot) return false;
+    // Read all fields of the creating operation, including those that were overwritten since.
     const began = liveItems({ live: [dot, 0xffff_ffff] }, this.scope.logs);
     const named = began.find(({ field }) => ENTRY_FIELDS[field]?.name === 'author')?.value;
     return named === undefined || named === author;
@@ -262,7 +274,7 @@ export class EntryScope {
     return (view === null ? null : readRefinement(view)?.first) ?? id;
   }
 
-  /** Whether the write that a consistency token identifies is visible to readers on this host. */
+  /** Whether a write is visible to readers on this host. `token` is the id of the write's operation. */
   covers(token: string): boolean {
     const dot = parseEntryId(this.scope, token);
     if (dot === null || this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!.folded <= dot % DOTS_PER_LOG) return false;
@@ -477,6 +489,7 @@ export class EntryScope {
     return derived === null ? null : this.#withGroupState(record, derived.engram);
   }
 
+  /** Derives a record's entry, with its authority capped by its sources. The state of its group is not applied. */
   #derive(record: LocalDot): DerivedEntry | null {
     const derived = deriveEntry(this.scope, record, this.#choiceForType, this.#rules);
     if (derived === null || derived.engram.sources.length === 0) return derived;
@@ -486,8 +499,8 @@ export class EntryScope {
   }
 
   /**
-   * Computes a record's authority. With `known`, only cached sources are considered. The others apply once they have been
-   * derived.
+   * Computes a record's authority. With `cachedOnly`, only the sources in `#dependents` are considered, which avoids recursion.
+   * The other sources take effect once they have been derived.
    */
   #authority(record: LocalDot, cachedOnly = false): number | null {
     const provenance = readProvenance(this.scope, record, this.#choiceForType, this.#rules);
@@ -532,6 +545,7 @@ export class EntryScope {
     return least;
   }
 
+  /** Returns the cache entry of a source, creating it if needed. */
   #trackSource(id: string, source: LocalDot | null): SourceDependents {
     const known = this.#dependents.get(id);
     if (known !== undefined) return known;
@@ -564,7 +578,11 @@ export class EntryScope {
     return found === null || fieldElements(view, 'kept').includes(found.id) ? null : found;
   }
 
-  /** Returns the conflict among a group's members, if any, and records which member the conflict rule selects. */
+  /**
+   * Returns the conflict among a group's members, if any, and records in `#chosen` which member the conflict rule selects. Facts
+   * conflict if their objects differ and their validity periods overlap. Skill versions conflict if more than one has no
+   * successor.
+   */
   #groupConflict(group: string, members: readonly Member[]): FoundConflict | null {
     const skill = group.startsWith('skill ');
     const starts = skill ? [] : datedValues(members.map(({ engram: entry }) => entry));
@@ -572,7 +590,7 @@ export class EntryScope {
     if (known !== undefined) known.starts = starts;
     const periods = new Map(members.map((each) => [each, withDerivedEnd(starts, each.engram)]));
     const conflicting = skill
-      ? // Versions that have not been refined.
+      ? // The versions that no other member refines.
         members.filter(({ engram: entry }) => !members.some(({ improves }) => improves === entry.id))
       : members.filter((a) =>
           members.some((b) => a !== b && a.answer.object !== b.answer.object && periodsOverlap(periods.get(a)!, periods.get(b)!)),

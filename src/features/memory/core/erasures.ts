@@ -1,7 +1,13 @@
 /**
- * Propagates an erasure to everything that contains the memory's text: its copies, the memories that it was consolidated from or
- * into, and revisions by replicas that had not yet received the erasure. Every replica does this for its own data, as durable
- * tasks that each handle one memory per turn.
+ * Propagates the erasure of a memory to everything else that contains its text:
+ *
+ * - copies that were made of it, for example by promoting or sharing it;
+ * - memories that it was consolidated from or into (consolidation replaces duplicates with one memory that cites them as
+ * sources);
+ * - revisions by replicas that had not yet received the erasure.
+ *
+ * Every replica does this for its own data, as durable tasks that each handle one memory per turn. A deleted memory leaves a
+ * tombstone, which says whether the memory was `erased` or only withdrawn. A withdrawn memory's text is still in the log.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -22,7 +28,7 @@ const TASK_TABLE = 'doomed';
 /** The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the caller to read it. */
 export const ERASURE_TABLE = 'erasure';
 const REPORT_TTL_MS: Millis = 3_600_000;
-const KEPT_MAX = 400; // keeps a report below the size limit of a record
+const KEPT_MAX = 400; // the most unerased memories that a report lists, so that it stays below the size limit of a record
 const TASK_TIMER = 'engram/erase ';
 const REPORT_TIMER = 'engram/report ';
 
@@ -30,16 +36,19 @@ const REPORT_TIMER = 'engram/report ';
 export type KeptMemory = {
   readonly id: string;
   /**
+   * Why it was kept.
+   *
    * - `in-use`: a duplicate that is not archived, or that another memory lists as a source.
    * - `not-owned`: another agent's duplicate.
    * - `refused`: this replica may not write to its scope, or a policy forbids it.
-   * - `pending`: it is erased, but a `ctx.learn` with its text has not been stored or discarded yet.
+   * - `pending`: the memory is erased, but a handler's `ctx.learn` with the same text has not been stored or discarded yet.
    */
   readonly reason: 'in-use' | 'not-owned' | 'refused' | 'pending';
   /** A human-readable explanation. */
   readonly message: string;
 };
 
+/** How many copies were erased, which memories could not be erased, and with which agents the memory had been shared. */
 export type ErasureReport = {
   readonly copies: number;
   readonly kept: readonly KeptMemory[];
@@ -47,10 +56,12 @@ export type ErasureReport = {
 };
 
 /**
+ * What a task does with its memory.
+ *
  * - `copy`: erase the memory and its own copies.
  * - `alone`: erase only the memory.
- * - `follower`: the memory lists the erased one as a source. Erase it if it turns out to be a consolidation.
- * - `rest`: erase operations that arrived for a record after it was erased.
+ * - `follower`: the memory lists the erased memory as a source. Erase it if it turns out to be a consolidation.
+ * - `rest`: the memory is already erased. Erase the operations that arrived for it afterwards.
  */
 type TaskKind = 'copy' | 'alone' | 'follower' | 'rest';
 
@@ -63,7 +74,9 @@ interface Task {
 /** One erasure, shared by its tasks, with the totals for its report. After a restart the tasks continue without a report. */
 interface Job {
   readonly speaker: Requester;
-  /** The content key of the erased memory, if the request was made on this host. */
+  /**
+   * The erased memory's `contentKey`, which is equal for memories with the same content. Null if it is not known on this host.
+   */
   readonly gist: string | null;
   readonly kept: Map<string, KeptMemory>;
   readonly recipients: Set<string>;
@@ -165,6 +178,10 @@ export class Erasures {
     }
   }
 
+  /**
+   * Handles a memory that was deleted. If it was erased and that has not been handled yet, as when a peer erased it, schedules
+   * the erasure of its remaining text and its copies.
+   */
   #onDeleted(id: string, turn: Turn): void {
     const scope = this.#scopes.findByEntryId(id);
     if (scope === null || scope.name.startsWith('control/')) return;
@@ -193,6 +210,7 @@ export class Erasures {
     else job.kept.set(id, { id, reason: 'refused', message: written.message.slice(0, 400) });
   }
 
+  /** Erases one memory, and schedules tasks for its copies and for the memories that it was made from. */
   #erase(scope: EntryScope, id: string, withCopies: boolean, job: Job, turn: Turn): WriteResult {
     const entry = scope.read(id);
     const written = withCopies ? eraseWithCopies(scope, id, turn.now) : scope.erase(id, turn.now);
@@ -219,7 +237,10 @@ export class Erasures {
     }
   }
 
-  /** Returns the memories that this one was consolidated or merged from. */
+  /**
+   * Returns the memories that this one was made from: its sources if they all have the same content (a consolidation), or else
+   * the contradicting memories that were merged into it.
+   */
   #constituents(scope: EntryScope, entry: memory.EngramRecord, requester: Requester): readonly memory.EngramRecord[] {
     if (!mayRead(requester, scope.name, this.#scopes.settings(scope.name))) return [];
     const read = (ids: readonly string[]): readonly memory.EngramRecord[] => ids.flatMap((each) => scope.read(each) ?? []);
@@ -239,7 +260,10 @@ export class Erasures {
     return scope.isSource(id) ? { id, reason: 'in-use', message: 'it has the same text and other memories depend on it' } : null;
   }
 
-  /** Detects a consolidated memory by its content, because earlier releases did not mark them. */
+  /**
+   * Whether a memory is a consolidation: its remaining sources all have its own content or, if none remains, its content is that
+   * of the erased memory. The content is compared because earlier releases did not mark consolidations.
+   */
   #isConsolidation(scope: EntryScope, id: string, { gist }: Job): boolean {
     const entry = scope.read(id);
     if (entry === null) return false;

@@ -1,6 +1,7 @@
 /**
- * Derives when a fact stops being valid: a different value with a later `validFrom` ends the earlier ones. The end date is
- * derived instead of stored, so that all replicas agree on it and erasing the later value undoes it.
+ * Derives when a fact stops being valid. A fact gives a value (`object`) for a subject and relation, and a different value with a
+ * later `validFrom` ends the earlier values. The end date is derived instead of stored, so that all replicas agree on it, and so
+ * that erasing the later value makes the earlier one valid again.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { isInstanceScope } from './access.ts';
@@ -20,8 +21,8 @@ export function datedValues(facts: readonly memory.EngramRecord[]): readonly Dat
 }
 
 /**
- * Returns the fact with `validTo` set just before the next different value starts. A fact without `validFrom` counts from when it
- * was learned. One with its own `validTo` is unchanged.
+ * Returns the fact with `validTo` set just before the next different value in `starts`. A fact without `validFrom` counts as
+ * valid from when it was learned. A fact that has its own `validTo` is returned unchanged.
  */
 export function withDerivedEnd(starts: readonly DatedValue[], fact: memory.EngramRecord): memory.EngramRecord {
   if (starts.length === 0 || fact.validTo !== null) return fact;
@@ -31,8 +32,9 @@ export function withDerivedEnd(starts: readonly DatedValue[], fact: memory.Engra
 }
 
 /**
- * Returns the key of the facts that can end each other: those with the same tags and, outside an instance scope, the same author.
- * Another author's value is a conflict instead, so that a later date cannot override it.
+ * Returns a key that is equal for facts that can end each other. They must have the same tags and the same author. Another
+ * author's value opens a conflict instead, so that nobody can override a fact just by giving a later date. The author is ignored
+ * in an instance scope, which belongs to a single conversation or end user.
  */
 function seriesKey(fact: memory.EngramRecord): string {
   return (isInstanceScope(fact.scope) ? '' : fact.author) + tagsKey(fact);

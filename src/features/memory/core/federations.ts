@@ -1,17 +1,19 @@
 /**
  * Manages federations: groups of agents that share the scope `collective/<id>`.
  *
- * Members, roles and trust rules are entries of a second scope, `control/<id>`. Only the founder's host writes it and every
- * member's host replicates it, so all hosts store the same signed history. Each host derives the settings of both scopes from it.
+ * Members, roles and trust rules are entries of a second scope, `control/<id>`. Only the founder's host writes this control
+ * scope, and is said to lead the federation. Every member's host replicates the control scope, and derives the settings of both
+ * scopes from it. A federation's id is `<name>~<first 16 digits of the founder's key>`.
  *
- *   founder ── federate ──▶ control/<name>~<key>
+ *   founder ── federate ──▶ control/<id>
  *   invited agent ── join ──▶ own host ── apply ──▶ founder's host ── joined ──▶ own host, which then syncs both scopes
  *
- * In an encrypted (`sealed`) federation, the control scope also has the group keys, each encrypted ("boxed") for one host. Relays
- * replicate the scope but get no key. The key is rotated when a member leaves, so that it cannot read later writes.
+ * In an encrypted (`sealed`) federation, the control scope also has the numbered group keys, each encrypted ("boxed") for one
+ * host. A host has two public keys: `key` for signatures and `box` for encryption. Members with the role `relay` replicate the
+ * scope but get no group key. The group key is rotated when a member leaves, so that the member cannot read later writes.
  *
- * When a member leaves or is revoked, the lengths of its logs are recorded. Operations up to those lengths stay valid. Later ones
- * are ignored, whenever they arrive.
+ * When a member leaves or is revoked, the lengths of its logs are recorded as `cuts`. Operations up to those lengths stay valid.
+ * Later ones are ignored, whenever they arrive.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, equalJson, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -29,7 +31,7 @@ const RULES = 'federation:rules';
 /** The activity that looks up federation leaders. It takes a domain and returns host addresses. */
 export const DISCOVER_ACTIVITY = 'memory.discover';
 const DISCOVERED_MAX = 16;
-/** By agent, the host on which an operator last reported it. */
+/** By agent, the host that an operator last reported for that agent. */
 const AGENT_HOST_TABLE = 'place';
 /** By federation, the control entries that are queued to be written. */
 const PENDING_WRITES_TABLE = 'owed';
@@ -57,6 +59,7 @@ interface Rules {
   readonly region: string | null;
   /** Set if the federation is encrypted. New members can read either `all` memories or only those written `later`. */
   readonly sealed?: 'all' | 'later';
+  /** The replication factor, write strategy and partitioning of the shared scope. */
   readonly placing?: memory.Placing;
 }
 
@@ -67,8 +70,8 @@ type MembershipStatus =
   | { readonly former: FormerMember };
 
 /**
- * A queued control entry: an invitation, or group key `number` for the host with the public keys `key` and `box`. There can be
- * hundreds.
+ * A control entry that waits to be written: an invitation, or the group key with this `number` for the host with the public keys
+ * `key` and `box`. They are queued because one change can need hundreds of them.
  */
 type PendingWrite = { readonly invited: Invited } | { readonly number: number; readonly key: string; readonly box: string };
 
@@ -78,6 +81,7 @@ interface AgentLocation {
 }
 
 interface Federation {
+  /** The status of each invited, current or former member, with the id of the control entry that stores it. */
   readonly standings: Map<string, { readonly id: string; readonly standing: MembershipStatus }>;
   rules: Rules;
   rulesId: string | null;
@@ -154,8 +158,8 @@ export class Federations implements MemoryPart {
   }
 
   /**
-   * Returns an agent's host: the one in its federation membership, or else the one where it last wrote or was reported. Returns
-   * null if that is unknown.
+   * Returns an agent's host, or null if it is unknown. A federation membership takes precedence. Otherwise it is the host that
+   * last wrote to the agent's scope, or the host that an operator reported, whichever is more recent.
    */
   locateAgent(agent: string): string | null {
     for (const id of this.#federations.keys()) {
@@ -204,13 +208,14 @@ export class Federations implements MemoryPart {
     });
   }
 
+  /** Updates the federations from the control entries that changed, and schedules applying them to the scopes' settings. */
   changed({ engrams }: { readonly engrams: readonly memory.EngramRecord[] }, turn: Turn | null): void {
     const led = new Set<string>();
     for (const each of engrams) {
       const { scope, id: entryId, subject, relation, text } = each;
       if (!scope.startsWith('control/') || subject === null) continue;
       if (relation === GROUP_KEY) {
-        // There is no turn during startup, when the scopes have already been given their keys.
+        // `turn` is null during startup, when the scope registry has already processed the group keys.
         for (const name of turn === null ? [] : this.#scopes.receiveKey(each)) {
           this.#scopes.getForWrite(name, turn!.out).invalidateAll();
           // The next turn derives the newly readable entries.
@@ -232,8 +237,8 @@ export class Federations implements MemoryPart {
       turn?.out.timer(`${this.name}/${id}`, turn.now);
       if (this.#leads(id)) led.add(id);
     }
-    // The leader applies the settings in the same commit, because the caller may close the memory at once, and a sync offers
-    // scopes by their stored settings.
+    // On the founder's host, apply the settings in the same commit instead of waiting for the timer. The caller may close the
+    // memory at once, and a later sync decides from the stored settings which scopes to offer.
     if (turn !== null) for (const id of led) this.timer(`${this.name}/${id}`, turn);
   }
 
@@ -347,6 +352,7 @@ export class Federations implements MemoryPart {
     }
   }
 
+  /** Handles a join request on the founder's host. */
   #admit({ federation: id, member }: Data<typeof memory.ApplyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { envelope, out, now } = incoming;
     const federation = this.#federations.get(id);
@@ -415,6 +421,7 @@ export class Federations implements MemoryPart {
     if (left.length > 0) out.timer(`${PENDING_WRITES_TIMER}${id}`, now + 1);
   }
 
+  /** Returns why a join request is refused, or null if it is acceptable. */
   #refusal(id: string, { agent, host, region }: memory.FederationMember, { envelope, out }: MessageTurn): string | null {
     if (!this.#leads(id)) return `${id} is not led by this host`;
     if (host !== envelope.source) return `${envelope.source} cannot request membership for ${host}`;
@@ -436,12 +443,14 @@ export class Federations implements MemoryPart {
     this.#notify(joined, out);
     const name = `control/${id}`;
     if (!accepted || this.#scopes.settings(name).members !== null) return null;
+    // Only the prefix of the founder's key is known, from the id. That is all that the control scope's access rule checks.
     const founder = { host: envelope.source, key: id.slice(-16).padEnd(64, '0'), region };
     this.#scopes.configure(name, { ...DEFAULT_SCOPE_SETTINGS, replicas: [founder], region }, now, out);
     this.#syncs.onScopeChanged(this.#scopes.getForWrite(name, out), incoming);
     return null;
   }
 
+  /** Handles a leader's change: new trust rules, an invitation or a new role, a direct admission, a new key, or a revocation. */
   #govern({ federation: id, change }: Data<typeof memory.GovernIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
     const leads = this.members(id).some(({ agent, role }) => agent === requester.name && role === 'leader');
@@ -456,6 +465,7 @@ export class Federations implements MemoryPart {
       const known = this.members(id).find((each) => each.agent === agent);
       const standing = known === undefined ? { invited: { agent, role, trust } } : { member: { ...known, role, trust } };
       this.#write(id, agent, MEMBER, standing, now, out);
+      // A member that becomes a relay loses access to new writes, and a relay that gets another role receives the keys.
       if (known !== undefined && (known.role === 'relay') !== (role === 'relay')) {
         if (role === 'relay')
           this.#rekey(
@@ -513,6 +523,7 @@ export class Federations implements MemoryPart {
     return { ok: true, scope: `collective/${id}` };
   }
 
+  /** Issues a new group key to these members, and drops the queued keys for all other hosts. */
   #rekey(id: string, members: readonly memory.FederationMember[], turn: Turn): void {
     if (this.#federations.get(id)!.rules.sealed === undefined) return;
     const stay = new Set(members.map(({ key }) => key));
@@ -529,6 +540,7 @@ export class Federations implements MemoryPart {
     return this.#federations.has(id) && id.endsWith(`~${this.#key.slice(0, 16)}`);
   }
 
+  /** Creates or updates an entry of the control scope, with `content` as its JSON text. */
   #write(id: string, subject: string, relation: string, content: object, now: Millis, out: Turn['out']): void {
     const scope = this.#scopes.getForWrite(`control/${id}`, out);
     const text = canonicalJson(content);

@@ -1,13 +1,22 @@
 /**
- * Folds (applies) the operations of a memory scope into its state: for each record, the items that are still live. An item is one
- * field change of an operation, and is live until another valid operation supersedes it. A set of items is a 32-bit mask, and a
- * `LocalDot` identifies an operation, or the record that it created.
+ * Folds (applies) the operations of a memory scope into its state.
+ *
+ * The state is a set of records, one per memory, each with its live items. An item is one field change of an operation, and is
+ * live until another valid operation supersedes it. A set of one operation's items is a 32-bit mask. A `LocalDot` (log index
+ * times `DOTS_PER_LOG`, plus sequence number) identifies an operation, or the record that it created.
+ *
+ * - `record.live` is a flat list of dot and mask pairs. A record that never changed is stored as just its mask, a number.
+ * - `record.bare` lists operations that have no live items but supersede others, so that an erasure can find those others.
+ * - `operation.supersedes` is a flat list of triples: log number (an index into `log.logs`), sequence and mask. `creationMask`
+ * has the items of the record's creation that the operation supersedes.
+ * - Before a log's compaction point (`log.base`), only the operations in `log.kept` remain. They are called rows.
+ * - `log.records` has the records created from `log.base` up to `log.folded`, and `log.early` has the log's other records.
  *
  * Only causality decides what is live. Timestamps matter only when concurrent values are read. Operations of different logs may
- * arrive in any order, so a supersession of an operation that has not arrived yet is remembered (in `early`) until it does.
+ * arrive in any order. If an operation is superseded before it has arrived, `record.early` remembers that until it arrives.
  *
- * A digest of every record is kept in a set-reconciliation sketch, so that two replicas can find their differences even if they
- * compacted their logs differently.
+ * A 64-bit digest (`low`, `high`) of every record is kept in a set-reconciliation sketch, so that two replicas can find their
+ * differences even if they compacted their logs differently.
  */
 import { LargeMap, RibltSketch } from '../../../core/structures/index.ts';
 import type { Backlog } from './backlog.ts';
@@ -21,7 +30,9 @@ export interface FoldRules {
   readonly logs: readonly Log[];
   /** Whether the key `author` may erase operations signed by the key `target`. */
   readonly mayErase: (author: Uint8Array, target: Uint8Array) => boolean;
+  /** Salts the records' digests. */
   readonly salt: readonly [number, number];
+  /** The size of the sketch. */
   readonly cells: number;
 }
 
@@ -35,7 +46,10 @@ export class Fold {
   readonly #operation = new OperationReader();
   #isSketching = true;
 
-  /** `folded` receives the state. It is either the logs themselves, or a separate array for a refold that runs alongside. */
+  /**
+   * The state is written to `folded`. Normally that is the array of logs itself. `refold` passes a separate array, so that it can
+   * build a new state while the old one is in use.
+   */
   constructor(rules: FoldRules, folded: FoldedLog[]) {
     this.#rules = rules;
     this.#folded = folded;
@@ -54,8 +68,9 @@ export class Fold {
   }
 
   /**
-   * Rebuilds the state incrementally and swaps it in at the end. The old state stays readable and writable meanwhile. Used when
-   * operations that were already applied become invalid, after a revocation or a fork.
+   * Rebuilds the state incrementally and swaps it in at the end. The old state stays readable and writable meanwhile. This is
+   * needed when operations that were already applied become invalid, because their author was revoked or signed two histories of
+   * a log.
    */
   *refold(): Generator<void, void> {
     const { logs } = this.#rules;
@@ -78,7 +93,7 @@ export class Fold {
     this.backlog?.enqueueAll(changed.keys());
   }
 
-  /** Folds the valid operations that the current state has already applied, until this fold has caught up. */
+  /** Folds operations into this new state until it has every valid operation that the old state has applied. */
   *#catchUp(): Generator<void, void> {
     // Repeat until a whole pass finds nothing new, because operations arrive between steps.
     for (let more = true; more;) {
@@ -118,7 +133,10 @@ export class Fold {
     }
   }
 
-  /** Applies what a compacted operation supersedes in the rows of other logs, which may have been compacted earlier. */
+  /**
+   * Applies the supersessions of one compacted operation. This is needed because its targets can be rows of a log that was
+   * compacted earlier, whose masks do not reflect this operation yet.
+   */
   #supersede(log: Log, sequence: number): void {
     const recordDot = this.targetRecord(makeDot(log.index, sequence)); // also reads the operation into `#operation`
     const record = this.record(recordDot) === null ? null : this.#mutableRecord(recordDot);
@@ -132,8 +150,8 @@ export class Fold {
     };
     if (creationMask !== 0) applyToTarget(recordLog, recordSeq, creationMask);
     for (let i = 0; i < supersedes.length; i += 3) applyToTarget(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
-    // Remember this fully superseded operation. Compaction may have dropped the chain that led to it, and `recordOperations` must
-    // still find the rows that it supersedes.
+    // If this operation has no live items itself, list it in `record.bare`. Compaction may have dropped the later operations that
+    // lead to it, and `recordOperations` must still find the rows that it supersedes.
     const dot = makeDot(log.index, sequence);
     const isBare = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
     if (record !== null && isBare && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
@@ -213,7 +231,7 @@ export class Fold {
     for (const dot of all) {
       const log = logs[Math.floor(dot / DOTS_PER_LOG)]!;
       const sequence = dot % DOTS_PER_LOG;
-      // `targetRecord` also reads it into `operation`.
+      // `targetRecord` also reads the operation's header into `operation`.
       const isStored = sequence < log.length && log.row(sequence) !== -1 && this.targetRecord(dot) === record;
       if (!isStored || KINDS[operation.kind] === 'erase') all.delete(dot);
       if (!isStored) continue;
@@ -230,7 +248,10 @@ export class Fold {
     this.#store(dot, null);
   }
 
-  /** Applies the next operation of a log. */
+  /**
+   * Applies the next operation of a log: removes the items that it supersedes, and adds its own items unless an operation that
+   * arrived earlier has already superseded them.
+   */
   applyNext(log: Log): void {
     const folded = this.#stateFor(log.index);
     const sequence = folded.folded;
@@ -239,7 +260,8 @@ export class Fold {
     const dot = makeDot(log.index, sequence);
     const recordDot = operation.creates ? dot : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
     this.backlog?.enqueue(log, sequence, recordDot);
-    // `records` has a slot for every folded operation. State that arrived for this one ahead of time moves there from `early`.
+    // `records` has a slot for every folded operation. If other operations on this record arrived before its creation, their
+    // state moves from `folded.early` into that slot.
     folded.records.push(folded.early.get(sequence) ?? null);
     folded.early.delete(sequence);
     const record = this.#mutableRecord(recordDot);
@@ -278,6 +300,7 @@ export class Fold {
     else early.set(sequence, record);
   }
 
+  /** Applies an erase operation: supersedes all items of its targets, and strips them (replaces their payloads with hashes). */
   #erase(log: Log, operation: OperationReader, record: LiveRecord, recordDot: LocalDot): void {
     const { logs, mayErase } = this.#rules;
     const { supersedes } = operation;
@@ -302,6 +325,7 @@ export class Fold {
     for (const [target, sequences] of toStrip) target.strip(...sequences);
   }
 
+  /** Removes the items in `mask` of the operation `dot` from a record's live items. */
   #supersedeItems(record: LiveRecord, dot: LocalDot, mask: number): void {
     const { live } = record;
     for (let i = 0; i < live.length; i += 2) {

@@ -2,9 +2,12 @@
  * Creates and verifies proofs of a fork (equivocation): an author signed two different operations at the same position of its
  * log.
  *
- * A proof is self-contained, so replicas can forward it and need not trust its sender. It has the hash chain value before the
- * fork, and two branches of headers and payload hashes, each ending in a head that the author signed. It contains no payloads, so
- * it reveals no encrypted or erased data.
+ * A log is a hash chain over each operation's header and payload hash. Its author signs heads: a length, with the chain value and
+ * the hybrid timestamp (`ms`, `count`) at that length. A `Segment` is a range of a log that ends in such a signature.
+ *
+ * A proof is self-contained, so replicas can forward it and need not trust its sender. It has the chain value before the fork,
+ * and two branches of headers and payload hashes, each ending in a signed head. It contains no payloads, so it reveals no
+ * encrypted or erased data.
  */
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
@@ -28,7 +31,10 @@ interface Branch {
   readonly signature: Uint8Array;
 }
 
-/** Builds a proof that a segment and the log differ from `at` on. Returns null if the log's author did not sign the segment. */
+/**
+ * Builds a proof that a peer's segment and the local log differ from sequence number `at` on. Returns null if the log's author
+ * did not sign the segment.
+ */
 export function proveFork(log: Log, theirs: Segment, at: number, primitives: Crypto): Uint8Array | null {
   const ours = log.segment(at, 0);
   const before = log.chainBefore(at);
@@ -72,7 +78,8 @@ export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Cryp
 }
 
 /**
- * Identifies each branch of a verified proof by the first four bytes of the chain after its first operation, as `Log.lowAt` does.
+ * Returns an id for each branch of a verified proof: the first four bytes of the chain value after the branch's first operation.
+ * `Log.lowAt` gives the same number for the branch that a replica holds.
  */
 export function branchIds(proof: Uint8Array, primitives: Crypto): readonly number[] {
   const reader = new ByteReader(proof, AUTHOR_BYTES);
@@ -85,7 +92,10 @@ export function branchIds(proof: Uint8Array, primitives: Crypto): readonly numbe
   });
 }
 
-/** Whether the author signed the end of this branch. */
+/**
+ * Whether the author signed the end of this branch. `first` is the log's initial chain value, and `before` is the chain value
+ * before the fork.
+ */
 function isBranchSigned(
   first: Uint8Array,
   name: LogName,

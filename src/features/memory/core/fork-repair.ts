@@ -1,10 +1,11 @@
 /**
- * Repairs a forked log: one in which two copies of a replica, with the same key, wrote different operations in the same epoch.
- * The forked log stays frozen, which means that its operations from the fork on are ignored.
+ * Repairs a forked log. A log is named by its author's key and an epoch, a number that is new each time the author opens the
+ * scope. It forks when two copies of a replica write different operations under the same name. Each copy's operations from the
+ * fork on are a branch. The forked log stays frozen, which means that its operations from `log.frozenAt` on are ignored.
  *
- * Each holder of the author's key signs its own branch again as a new log, whose epoch is derived from the branch's hash. Every
- * replica can therefore tell whether a branch was repaired, and two holders of the same branch write the same log. Memories that
- * were created in the branch get new ids.
+ * A replica that has the author's key repairs its own branch by signing it again as a new log, whose epoch is derived from the
+ * branch's hash. Every replica can therefore tell whether a branch was repaired, and two replicas with the same branch write the
+ * same new log. Memories that were created in the branch get new ids.
  *
  * A fork is not repaired if another log refers to a frozen operation, because the reference does not say which branch it means,
  * and a repair could restore a deleted memory. Nor is it repaired in an encrypted scope, where a payload's nonce depends on its
@@ -19,8 +20,8 @@ import { KINDS, type LogName, OperationReader, writeHeader } from './operation.t
 import type { Scope } from './scope.ts';
 
 /**
- * Repairs the branches that these keys signed. Also drops the frozen payloads of all repaired branches, which no erasure would
- * reach. Returns how many operations were signed again.
+ * Repairs the branches that these keys signed, and returns how many operations were signed again. For every repaired branch,
+ * whoever repaired it, the payloads are also removed from the frozen log, because a later erasure would reach only the new log.
  */
 export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
   let operations = 0;
@@ -49,14 +50,17 @@ export function isRepaired(scope: Scope, log: Log): boolean {
 }
 
 /**
- * A log that was compacted beyond the fork is frozen at a later point. Its branch has already been applied, so it is not
- * repaired.
+ * Whether the scope is unencrypted and the log is frozen exactly at the fork. A log that was compacted beyond the fork is frozen
+ * at a later point. Its branch has already been applied, so it is not repaired.
  */
 function isRepairable(scope: Scope, log: Log): boolean {
   return scope.keys === null && claimedFork(scope.forks.get(log)!).at === log.frozenAt;
 }
 
-/** Names the log that replaces a branch. Its epoch is below 2^30, and so below those of ordinary writers. */
+/**
+ * Names the log that replaces a branch. `branch` is the first four bytes of the branch's hash (`log.lowAt`). The epoch is below
+ * 2^30, so it cannot collide with those of ordinary writers, which are higher.
+ */
 function repairedName({ name }: Log, branch: number): LogName {
   return { author: name.author, epoch: branch >>> 2 };
 }
@@ -86,6 +90,7 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
   const first = initialChain(name, scope.hash, primitives);
   /** The logs that the new log refers to. It numbers them from 1, because 0 is the log itself. */
   const others: Log[] = [];
+  // Operations refer to each other by log number and sequence. This translates such a pair from the old log to the new one.
   const remapReference = (number: number, sequence: number): readonly [number, number] => {
     const target = scope.logs[log.logs[number]!]!;
     if (target === log && sequence >= at) return [0, sequence - at];
@@ -110,6 +115,7 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
       actions: [...operation.actions.subarray(0, changes)],
     };
     const [start, stamp] = [writer.at, log.stamp(sequence)];
+    // A header spells out a log's full name the first time that it refers to that log, and uses only the number afterwards.
     const firstMention = (number: number): LogName | null => (number < named ? null : others[(named += 1) - 2]!.name);
     writeHeader(writer, parts, stamp, before, operation.payloadLength, firstMention);
     chain = extendChain(chain, writer.bytes, start, writer.at, log.payloadHash(sequence), primitives);

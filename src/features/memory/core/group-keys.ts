@@ -1,12 +1,13 @@
 /**
- * Encryption of a federation's memory scope, so that only its members can read the payloads of operations. Merging, syncing and
- * signature checks need only headers and hashes, so a host without a key can still store and forward everything.
+ * Encryption of the memory scope of a federation, so that only its members can read the payloads of operations. Merging, syncing
+ * and signature checks need only headers and hashes, so a host without a key can still store and forward everything.
  *
  *   payload   key number · the values, encrypted with XSalsa20-Poly1305
  *   nonce     log id (12 bytes) · sequence (4) · ms (6) · count (2), derived from the operation's position and never sent
  *
- * The key is rotated when a member leaves. The founder encrypts ("boxes") the new key for each remaining host with X25519, and
- * publishes the boxes in the federation's control scope.
+ * `ms` and `count` are the operation's hybrid timestamp. All members share a numbered group key, which is rotated when a member
+ * leaves. The federation's founder encrypts ("boxes") the new key for each remaining host with X25519. It publishes the boxes in
+ * the control scope, a second scope that has the federation's membership.
  */
 import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -28,8 +29,8 @@ interface OperationPosition {
 /** The group keys that this host has for one encrypted scope, by key number. */
 export class GroupKeys {
   /**
-   * The number of the newest key issued to any host. A host without that key must not write, because a revoked member may have
-   * the older ones.
+   * The number of the newest group key issued to any host. A host without that key must not write, because a revoked member may
+   * have the older keys.
    */
   latest = 0;
   /** The numbers of the keys that encrypted the payloads in this replica. */

@@ -42,8 +42,8 @@ export class Imports implements MemoryPart {
   }
 
   /**
-   * Adds an imported entry's references. This is a second pass, because an entry can refer to a later one, whose id is not known
-   * until it is stored.
+   * Adds the links and sources of the memory `id`, which was imported earlier. An import sends these in a second pass, with the
+   * id in `into`, because an entry can refer to a later entry whose id is not known until it is stored.
    */
   #link(id: string, { key, links = [], sources = [], origin }: memory.ImportRequest, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;

@@ -1,7 +1,9 @@
 /**
- * A memory scope whose operation logs are in the store and not in RAM. A memory that does not depend on others can be added
- * without loading them, through a "tail": an otherwise empty replica that writes one new log, and is dropped when that log is
- * full.
+ * A memory scope whose operation logs are in the store and not in RAM. Only its `summary`, which has totals such as the quota
+ * used, is in RAM.
+ *
+ * A new memory that does not depend on other memories can be added without loading the logs. It is written through a "tail": a
+ * temporary, otherwise empty replica of the scope. A tail writes one new log, and is dropped when that log is full.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type KeyedValue, type RecordSource } from '../../../core/ports/index.ts';
@@ -12,13 +14,19 @@ import type { EntryScope, EntryChanges } from './entry-scope.ts';
 
 export class LazyScope {
   summary: ScopeSummary;
-  /** The stored recovery mark, which says which entries had not been derived when the host stopped. */
+  /**
+   * The stored recovery mark (see `backlog.ts`). It says which operations had not been turned into readable entries when the host
+   * stopped.
+   */
   readonly mark: Json | undefined;
   readonly #stored: RecordSource;
   #tail: { readonly scope: EntryScope; readonly before: ScopeSummary } | null = null;
-  /** Ids of the logs that tails have written or found already in use. */
+  /** The ids (tags) of the logs that tails have written, or have found to exist in the store already. */
   readonly #tags: Set<string> = new Set();
-  /** Log records that may not be committed yet, each with the operation count of the summary in the same transaction. */
+  /**
+   * Log records that were written but may not be committed yet. Each has the summary's operation count at the time of writing.
+   * Once the stored summary has reached that count, the record is known to be committed.
+   */
   readonly #written: Map<string, { readonly value: string | null; readonly operations: number }> = new Map();
 
   constructor(summary: ScopeSummary, stored: RecordSource, mark?: Json) {
@@ -28,8 +36,8 @@ export class LazyScope {
   }
 
   /**
-   * Returns the tail, creating it if needed. `make` returns an empty replica of the scope, and is given the number of logs that
-   * earlier tails used.
+   * Returns the tail, creating it if needed. `make` returns an empty replica of the scope. It is given the number of logs that
+   * earlier tails used, so that it can choose a new log name.
    */
   tail(make: (logs: number) => EntryScope): EntryScope {
     if (this.#tail !== null) return this.#tail.scope;
@@ -43,7 +51,10 @@ export class LazyScope {
     return scope;
   }
 
-  /** Signs, derives and stores what was appended since the last call. The caller stores `summary` in the same transaction. */
+  /**
+   * Signs and stores the operations that were appended to the tail since the last call, and returns the entries that they
+   * changed. The caller must store `summary` in the same transaction. `ownKey` is this host's public key.
+   */
   flush(own: string, put: PutLog): EntryChanges & { readonly scope: EntryScope } {
     const { scope, before } = this.#tail!;
     scope.sign();

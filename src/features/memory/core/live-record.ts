@@ -1,6 +1,6 @@
 /**
- * How operations are numbered within a memory scope, and how a record's live items are represented. An item is one field change
- * of an operation, and is live until another operation supersedes it.
+ * How operations are numbered within a memory scope, and how a record (the state of one memory) is represented. A record consists
+ * of its live items. An item is one field change of an operation, and is live until another operation supersedes it.
  */
 
 /** An operation's id on this replica, as one number: the log's index in the scope, times 2^32, plus the sequence number. */
@@ -19,7 +19,10 @@ export class LiveRecord {
   live: number[] = NO_ITEMS;
   /** Items that were superseded before their operation arrived, as masks by dot. */
   early: Map<LocalDot, number> | null = null;
-  /** Operations without live items that supersede others. They are listed so that an erasure can find what they superseded. */
+  /**
+   * Operations that have no live items themselves but supersede other operations. They are listed so that an erasure can follow
+   * them to those other operations, whose text is still in the log.
+   */
   bare: LocalDot[] | null = null;
   /** `low` and `high` are the record's 64-bit digest, which replicas use to compare their states. */
   low = 0;
@@ -33,8 +36,8 @@ export type KeptRecord = LiveRecord | number;
 export interface FoldedLog {
   folded: number;
   /**
-   * Records by the sequence number that created them, starting at the log's compaction point. `early` has those outside that
-   * range.
+   * Records, indexed by the sequence number of the operation that created them, counted from the log's compaction point up to
+   * `folded`. `early` has the other records: those created before that point, and those whose creation has not arrived yet.
    */
   records: (KeptRecord | null)[];
   early: Map<number, KeptRecord>;

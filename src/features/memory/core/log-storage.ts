@@ -2,9 +2,13 @@
  * Stores the operation logs of a memory scope as records of the host, in the transaction of the input that changed them, and
  * loads them again.
  *
- * A stored chunk is a signed segment of one log. Every eight small chunks are merged into one, as in a tiered LSM tree, so a log
- * takes few records and an operation is rewritten only two or three times. A chunk with an erased operation is rewritten without
- * that payload. Loading verifies the data as if it came from an untrusted peer.
+ * A segment is a range of one log that ends in its author's signature, and a chunk is a stored segment. Every eight small chunks
+ * are merged into one, as in a tiered LSM tree, so a log takes few records and an operation is rewritten only two or three times.
+ * A chunk with an erased operation (listed in `log.rewritten`) is rewritten without that payload. Loading verifies the data as if
+ * it came from an untrusted peer.
+ *
+ * A log can have two further kinds of record. Its compacted prefix is what remains of the operations before the compaction point
+ * (`log.base`). A fork proof shows that its author signed two different histories, after which the log is frozen.
  *
  *   segment key      scope (16 hex) / log (16 hex) / first sequence (8 hex) . part (2 hex)
  *   fork proof key   scope / log / fork
@@ -51,7 +55,10 @@ export class ScopeLogs {
   /** By log, the stored compaction point and the number of records that the compacted prefix occupies. */
   readonly #storedPrefixes: Map<Log, { readonly base: number; readonly parts: number }> = new Map();
 
-  /** `generation` counts how often the scope was replaced by a merge with a snapshot. Each generation has its own keys. */
+  /**
+   * `generation` counts how often the scope has been replaced by the result of merging it with a peer's snapshot. Each generation
+   * is stored under its own keys.
+   */
   constructor(scope: Scope, generation = 0) {
     this.#scope = scope;
     this.#prefix = `${scopeKeyPrefix(hex(scope.hash.subarray(0, 8)), generation)}/`;
@@ -105,6 +112,7 @@ export class ScopeLogs {
     const own = [...records].filter(({ key }) => key.startsWith(this.#prefix));
     let operations = this.#loadCompactedPrefixes(own, damaged);
     const logKeyPrefix = (key: string): string => key.slice(0, this.#prefix.length + 16);
+    // Estimate each log's size from its base64 records, so that its buffer can be allocated once.
     const sizes = new Map<string, number>();
     for (const { key, value } of own) {
       const bytes = typeof value === 'string' ? value.length * 0.75 : 0;
@@ -112,6 +120,7 @@ export class ScopeLogs {
     }
     let first = '';
     let parts: Uint8Array[] = [];
+    // Joins the parts collected so far into one segment, and applies it. A key that ends in `.00` starts the next segment.
     const loadSegment = (): void => {
       if (first === '') return;
       const from = new ByteReader(parts.length === 1 ? parts[0]! : concat(...parts));
@@ -138,13 +147,13 @@ export class ScopeLogs {
       loadSegment();
     });
     for (const [key, proof] of forks) if (!this.#scope.takeFork(proof, now)) damaged.push(key);
-    // A log that lost payloads while loading stays marked as changed and is rewritten, because earlier releases ignored erasures
-    // by other hosts.
+    // Loading marks every log as changed. Keep that mark only on logs from which loading removed erased payloads, so that they
+    // are stored again. Earlier releases left such payloads in the store when another host had erased them.
     for (const log of this.#scope.changed) if (log.rewritten.size === 0) this.#scope.changed.delete(log);
     return { operations, damaged };
   }
 
-  /** Loads the compacted prefixes. They must come first, because later operations of any log may refer to their rows. */
+  /** Loads the compacted prefixes. They must come first, because later operations of any log may refer to operations in them. */
   #loadCompactedPrefixes(records: Iterable<{ readonly key: string; readonly value: Json }>, damaged: string[]): number {
     const parts = new Map<string, Uint8Array[]>();
     for (const { key, value } of records) {
@@ -188,6 +197,7 @@ export class ScopeLogs {
   #append(log: Log, chunks: Chunk[], put: PutLog): void {
     let from = chunks.at(-1)?.to ?? log.base;
     if (log.signed === from) return;
+    // Find the trailing chunks to merge. The first `keptCount` chunks stay as they are, and a merge can cascade up the levels.
     let [kept, level] = [chunks.length, 0];
     for (let each = 0; each < LEVELS; each++) {
       const start = chunks.findLastIndex((chunk) => chunk.level > each) + 1;
@@ -236,8 +246,8 @@ export class ScopeLogs {
 }
 
 /**
- * Splits the output of `write` across records and returns their number. Deletes any surplus of the `before` records stored
- * earlier.
+ * Splits the output of `write` across records and returns their number. `previousParts` is how many records the data occupied
+ * before. Those that are no longer needed are deleted.
  */
 function putParts(write: (to: ByteWriter) => void, before: number, put: (part: number, value: string | null) => void): number {
   return withWriter((to) => {

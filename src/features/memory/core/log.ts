@@ -5,11 +5,14 @@
  *
  *   chain(0) = H("skein memory log 1" scope author epoch)      chain(i+1) = H(chain(i) header(i) H(payload(i)))
  *
- * The chain covers only a payload's hash, so an erased payload can be "stripped": replaced by that hash. Operations are kept in
- * parallel typed arrays, indexed by row. Rows equal sequence numbers until the log is compacted.
+ * An operation creates or changes one record (a memory). Each of its field changes is an item, which is live until a later
+ * operation supersedes it. The payload has the values. The chain covers only a payload's hash, so an erased payload can be
+ * "stripped": replaced by that hash. Operations are kept in parallel typed arrays, indexed by row. Rows equal sequence numbers
+ * until the log is compacted.
  *
  * An author starts a new epoch whenever it opens the scope. Otherwise, a restore from a backup could reuse sequence numbers and
- * fork the log.
+ * fork the log: sign two different operations at one position. A forked log is frozen, which means that it is ignored from the
+ * fork on.
  */
 import { assert, concat, equalBytes, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -77,6 +80,7 @@ export function addUsage(usage: Usage, operations: number, bytes: number): void 
 
 export class Log implements FoldedLog {
   readonly name: LogName;
+  /** This log's position in the scope's list of logs on this replica. */
   readonly index: number;
   /** `low` and `high` are the first eight bytes of `first`, the initial chain value. They identify the log between replicas. */
   readonly low: number;
@@ -89,7 +93,7 @@ export class Log implements FoldedLog {
   base = 0;
   kept: Uint32Array = new Uint32Array(0);
   keptMasks: Uint32Array = new Uint32Array(0);
-  /** How many other logs the compacted operations referred to. Later operations introduce any further ones themselves. */
+  /** How many other logs the compacted operations referred to. They are the first entries of `logs`, after the log itself. */
   keptNames = 0;
   /** All replicas agree on this many operations. A fork found later freezes the log no earlier than here. */
   agreedLength = 0;
@@ -111,17 +115,27 @@ export class Log implements FoldedLog {
   counts: Uint16Array = new Uint16Array(8);
   lows: Int32Array = new Int32Array(8);
   highs: Int32Array = new Int32Array(8);
-  /** Maps this log's reference numbers to the scope's log indexes, with 0 for the log itself. `numbers` is the inverse. */
+  /**
+   * An operation refers to other logs by small reference numbers. This maps those numbers to the scope's log indexes, with 0 for
+   * the log itself. `numbers` is the inverse.
+   */
   readonly logs: number[];
   readonly numbers: Map<number, number>;
   readonly stripped: Set<number> = new Set();
   /** Sequence numbers that an authorized erase operation targets, whether or not they have arrived. */
   readonly erasing: Set<number> = new Set();
+  /** The signed heads that are retained, in ascending order of length. */
   readonly marks: SignedHead[] = [];
-  /** Records by the sequence number that created them, from `base` up to `folded`. `early` has the older and the future ones. */
+  /**
+   * The records that this log's operations created, by sequence number, from `base` up to `folded`. `early` has the records that
+   * were created before `base`, and those whose creation has not been applied yet.
+   */
   records: (KeptRecord | null)[] = [];
   early: Map<number, KeptRecord> = new Map();
-  /** This log's current element in the scope's sketch of log heads, if `headKnown`. */
+  /**
+   * The digest of this log's head that is currently in `Scope.heads`, the summary that replicas compare in a sync. It is valid
+   * only if `headKnown` is true.
+   */
   headLow = 0;
   headHigh = 0;
   headKnown = false;
@@ -169,6 +183,7 @@ export class Log implements FoldedLog {
     return Math.min(this.length, this.limit, this.frozenAt ?? Infinity);
   }
 
+  /** The number of bytes in use in `bytes`. */
   get end(): number {
     return this.starts[this.row(this.length)]!;
   }
@@ -216,8 +231,9 @@ export class Log implements FoldedLog {
     from.bytes = this.bytes;
     from.at = this.starts[row]!;
     from.end = this.starts[row + 1]!;
-    // A header's timestamp is relative to the previous operation. In the compacted prefix the decoded value is meaningless, so
-    // use `stamp`.
+    // A header's timestamp is relative to the previous operation, which compaction may have dropped. For a compacted operation
+    // the decoded timestamp is therefore meaningless, and callers must use `stamp`. The count -1 only lets the header pass
+    // validation.
     const first = sequence === 0 || row < this.kept.length;
     const isValid = into.readHeader(
       from,
@@ -324,8 +340,8 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Returns about `bytesMax` bytes of operations, starting at `from`. The segments are short, so that the receiver gets the
-   * intermediate signatures and can compact at them too.
+   * Returns segments with about `bytesMax` bytes of operations in total, starting at `from`. The segments are short, so that the
+   * receiver gets the intermediate signatures. A log can be compacted only at a signature.
    */
   segments(from: number, bytesMax: number): readonly Segment[] {
     const segments: Segment[] = [];
@@ -425,8 +441,8 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Drops the operations before `mark`, except those in `kept`. That list must be ascending and include the last one before
-   * `mark`.
+   * Drops the operations before `mark`, except those in `kept`. That list must be ascending and include the last operation before
+   * `mark`. The arrays are rebuilt: first the kept operations, then all operations after `mark`.
    */
   compact(mark: SignedHead, { kept, masks, bare, names }: KeptRows): void {
     const at = mark.length;

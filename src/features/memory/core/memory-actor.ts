@@ -1,16 +1,20 @@
 /**
- * The `memory` actor. It owns the memories of one host's agents, in scopes that other hosts may replicate, and routes each input
- * to the part that handles it (see `actor-part.ts`).
+ * The `memory` actor. It owns the memories of one host's agents, in scopes that other hosts may replicate. It consists of parts,
+ * each responsible for one concern, and routes each input to the part that handles it (see `actor-part.ts`).
  *
  *   message ─▶ part ─▶ operations in a scope ─┐
  *   another replica ─▶ operations ────────────┴─▶ state ─▶ changed entries ─▶ records, trust, conflicts ─▶ listeners
  *
- * Its tables include the operations (`log`), the memory entries derived from them (`entry`), marks for entries that are still to
- * be derived (`unshown`), scope settings (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and
- * `entry` are read on demand (see `scope-registry.ts`). Pending recalls and in-memory indexes are not durable. The search index is
- * outside the actor and reads the `entry` table.
+ * An entry is the readable form of a memory, and is derived from its operations. Entries that are out of date wait in a backlog,
+ * which is worked off in batches.
  *
- * Writes are ordered by causality first and by timestamp second. Trust is applied when a memory is read.
+ * The tables include the operations (`log`), the entries (`entry`), the position of the backlog (`unshown`), scope settings
+ * (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and `entry` are read on demand (see
+ * `scope-registry.ts`). Pending recalls and in-memory indexes are not durable. The search index is outside the actor and reads
+ * the `entry` table.
+ *
+ * Writes are ordered by causality first and by timestamp second. How far a reader trusts an author is applied when a memory is
+ * read.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
@@ -57,8 +61,8 @@ export interface MemoryOptions {
   /** A secret shared by all hosts of a realm. It salts the digests that replicas compare. */
   readonly secret?: Uint8Array;
   /**
-   * A random 32-bit number, new for each instance of the actor. Without it, copies of one store that write in the same second
-   * fork their logs.
+   * A random 32-bit number, new for each instance of the actor, that goes into the names of new logs. Without it, two copies of
+   * one store that start writing in the same second would write different operations to the same log.
    */
   readonly epochSeed?: number;
   /** The host's policy gate, which is asked about each request and scope. */
@@ -73,7 +77,7 @@ export interface MemoryOptions {
   readonly stored?: RecordSource;
   /** Whether peers are contacted only on request, so that replicated scopes can also be loaded on demand. */
   readonly isOffline?: boolean;
-  /** The jobs that sync with shared stores. */
+  /** The jobs that sync with a shared store, such as Redis or PostgreSQL. */
   readonly relay?: RelayJobs | undefined;
   /** The consensus group for universal memories. It replaces the `voters`, `quorum` and `arbiter` settings. */
   readonly group?: Group | null;
@@ -84,12 +88,15 @@ export type MemoryQuestion =
   | { readonly ask: 'engram'; readonly id: string }
   /** One page of up to a hundred items, starting after the key `after`. */
   | { readonly ask: 'conflicts' | 'scopes' | 'peers' | 'offers'; readonly after?: string }
-  /** Up to a hundred problems with peers and authors, such as forks and exceeded quotas. */
+  /** Up to a hundred problems with peers and authors, such as a log with two signed histories or an exceeded quota. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
   /** The ids of a scope's memories that are not erased, including withdrawn ones. */
   | { readonly ask: 'unerased'; readonly scope: string }
-  /** In a consensus group, a proposal's status (`proposalStatus`), or the memories decided for one fact (`chain`). */
+  /**
+   * For a consensus group: `standing` returns a proposal's status, and `chain` the ids of the memories decided for one subject
+   * and relation, oldest first.
+   */
   | { readonly ask: 'standing'; readonly id: string }
   | { readonly ask: 'chain'; readonly question: string }
   /** Snapshots that are being sent, received or merged. */
@@ -119,7 +126,8 @@ export type MemoryReply =
   | readonly FederationView[];
 
 const PAGE = 100;
-const BACKLOG_TIMER = 'more'; // the timer that derives entries in turns of their own, since applying received operations fills a turn
+// The timer that derives backlog entries in separate turns, because applying received operations can fill a whole turn.
+const BACKLOG_TIMER = 'more';
 
 export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryReply> {
   readonly name: string = memory.MEMORY_ROOM;
@@ -143,7 +151,10 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   readonly #keys: KeyPair;
   readonly #stored: RecordSource | undefined;
   readonly #deferred: DeferredEffects = new DeferredEffects();
-  /** By scope, stored records that the parts get only once the scope is loaded, because handling them earlier would load it. */
+  /**
+   * By scope, stored records that are passed to the parts only once the scope is loaded. Passing them at startup would force the
+   * scope to load.
+   */
   readonly #deferredRecords: Map<string, StoredRecord[]> = new Map();
   /** When the `BACKLOG_TIMER` timer is due, or null if it is not set. */
   #backlogDue: Millis | null = null;
@@ -240,6 +251,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     const all = [...records, ...(cold?.records ?? [])];
     const stored = this.#stored ?? inMemoryRecordSource(all);
     this.#scopes.now = now;
+    // The watched memories are the few that the parts need at startup, such as federation membership and verifications.
     const watched = this.#scopes.load(all, stored, cold);
     this.#deferred.drain(out);
     const table = memory.ENGRAM_TABLE;
@@ -316,11 +328,13 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     const all = this.#scopes.flush(turn.now, turn.out, deriveBacklog);
     for (const { scope, engrams: entries, gone, opened, closed, moved, whole } of all) {
       for (const part of this.#parts) part.changed?.({ engrams: entries, gone }, turn);
+      // The scope has new operations that other replicas may lack.
       if (moved) {
         this.#syncs.onScopeChanged(scope, turn);
         this.#replicas.onScopeChanged(scope.name, turn);
       }
       if (opened.length + closed.length > 0) this.#conflicts.onConflictsChanged(scope, opened, closed, turn);
+      // The scope has finished its recovery, so its list of conflicts is complete.
       if (whole) this.#conflicts.closeStale(scope, turn);
     }
     if (all.length > 0) this.#recalls.resumeWaiting(turn);
@@ -331,6 +345,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   #onScopeLoaded(scope: string, wasDormant: boolean): void {
     const records = this.#deferredRecords.get(scope) ?? [];
     this.#deferredRecords.delete(scope);
+    // A dormant scope has the default settings, and its `scope` record was skipped at startup.
     if (wasDormant)
       records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
     for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
@@ -363,7 +378,10 @@ function requiredScope({ table, key }: StoredRecord): string | null {
   return table === 'scope' ? key : null;
 }
 
-/** Adds the memories that verifications refer to, so that evaluating a verification does not load their scope. */
+/**
+ * A verification is a memory that confirms or refutes another memory, the claim, whose id is its `object`. This adds those claims
+ * to the list, so that evaluating a verification does not load the claim's scope.
+ */
 function withVerifiedClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
   const entries = new Map(watched.map((each) => [each.id, each]));
   for (const { relation, object } of watched) {

@@ -1,27 +1,35 @@
 /**
- * The binary format of an operation: one author's atomic change to one record of a memory scope.
+ * The binary format of an operation: one author's atomic change to one record (a memory) of a memory scope.
+ *
+ * An operation has up to 32 changes, each to one field. A change is also called an item, and a mask is a bit set of one
+ * operation's items. An operation lists explicitly every earlier item that it supersedes (overwrites). Its timestamp is a hybrid
+ * logical clock: milliseconds (`ms`) and a counter (`count`).
  *
  * An operation's id (author, epoch, sequence) is implied by its position in its log, and its timestamp is relative to the
  * previous operation. Another log is named in full on first use and by number afterwards, so the bytes stay the same however they
  * are split and forwarded. The log's hash chain covers the header and only a hash of the payload, so a payload can be erased.
  *
- *   header   u8: kind (3 bits) and the flags creates 8, ms changed 16, count 32, sources 64, encrypted 128
- *            ms since the previous operation · count, each if flagged (count defaults to 0 in a new ms, else to the previous + 1)
- *            unless it creates the record: log and sequence of the creation · mask of the creation's items that it supersedes
- *            number of other superseded operations, each: log, sequence, mask · if flagged, sources, each: log, sequence
- *            number of changes, each a u8 with field (low 5 bits) and action · payload length
- *   payload  the values of the changes that have one, encrypted by `group-keys.ts` if flagged
- *   log      0 = this log; number * 2 = already named; number * 2 + 1 = first use, followed by author (32 bytes) and epoch
+ * The header has, in this order:
  *
- * An item is one change, identified by its position in the operation, and a mask is a bit set of items. An operation lists
- * everything that it supersedes explicitly.
+ *   flags       u8: the kind (3 bits), and `CREATES`, `MS`, `COUNT`, `SOURCES` and `ENCRYPTED`
+ *   ms          if `MS`: the milliseconds since the previous operation
+ *   count       if `COUNT`; otherwise it is 0 in a new millisecond, or else the previous count + 1
+ *   record      unless `CREATES`: log and sequence of the record's creation · mask of the creation's superseded items
+ *   supersedes  the number of other superseded operations, each: log, sequence, mask
+ *   sources     if `SOURCES`: their number, each: log, sequence
+ *   changes     their number, each a u8 with the field (low 5 bits) and the action
+ *   length      the size of the payload
+ *
+ * The payload has the values of the changes that have one, encrypted by `group-keys.ts` if flagged. A log is written as 0 for
+ * this log, as number * 2 if it is already named, or on first use as number * 2 + 1, followed by author (32 bytes) and epoch.
  */
 import { ByteReader, type ByteWriter } from './byte-codec.ts';
 import { skipValue, VALUE_BYTES_MAX } from './value-codec.ts';
 
 export const AUTHOR_BYTES = 32; // an Ed25519 public key, so authorship can be verified without a lookup
 export const CHANGES_MAX = 32; // a mask has 32 bits
-export const SUPERSEDES_MAX = 4096; // a delete lists every live write of its record; far above `SIBLINGS_MAX`
+// A delete lists every live write of its record, so this is far above the usual number of concurrent writes.
+export const SUPERSEDES_MAX = 4096;
 export const SOURCES_MAX = 256;
 export const SEQUENCE_MAX = 0xffff_ffff;
 export const EPOCH_MAX = 0xffff_ffff;
@@ -39,7 +47,7 @@ const ACTION_MAX = 4;
 const [CREATES, MS, COUNT, SOURCES, ENCRYPTED] = [8, 16, 32, 64, 128];
 const ENCRYPTED_BYTES_MIN = 18; // a key number, an authentication tag and one value
 
-/** Identifies a log within a scope. */
+/** Identifies a log within a scope. An author starts a new log, with a new `epoch`, each time it opens the scope. */
 export interface LogName {
   /** The author's 32-byte public key. */
   readonly author: Uint8Array;
@@ -55,6 +63,7 @@ export class OperationReader {
   creates = false;
   ms = 0;
   count = 0;
+  /** `recordLog` and `recordSeq` identify the operation that created the target record. */
   recordLog = 0;
   recordSeq = 0;
   creationMask = 0;
@@ -68,9 +77,11 @@ export class OperationReader {
   readonly actions: Uint8Array = new Uint8Array(CHANGES_MAX);
   /** The logs that this operation refers to for the first time, in order. */
   readonly names: LogName[] = [];
+  /** `start` and `payload` are the offsets of the header and the payload in the reader's bytes. */
   start = 0;
   payload = 0;
   payloadLength = 0;
+  /** Whether the payload is encrypted. */
   sealed = false;
   /** The key number of the last encrypted payload that `skipPayload` passed. */
   key = 0;
@@ -198,8 +209,8 @@ export interface OperationParts {
 }
 
 /**
- * Writes a header. `before` is the previous operation's timestamp. `named` returns a log's full name on its first use, and null
- * afterwards.
+ * Writes a header. `before` is the previous operation's timestamp. `nameOnFirstUse` takes a log's number, and returns its full
+ * name on the first use and null afterwards.
  */
 export function writeHeader(
   writer: ByteWriter,

@@ -47,8 +47,8 @@ export class Paxos implements Instance<Message> {
   }
 
   /**
-   * Proposes a value. One that originated on another replica is delayed, so that its proposer usually finishes without a
-   * competing ballot.
+   * Proposes a value. If the value originated on another replica (`isOwn` is false), this replica waits before it starts a
+   * ballot, so that the original proposer usually finishes without competition.
    */
   propose(value: string, isOwn: boolean, now: Millis): void {
     if (this.decided !== null || this.#candidate !== null) return;
