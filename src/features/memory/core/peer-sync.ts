@@ -1,8 +1,9 @@
 /**
  * The part of the memory actor that syncs this host's scopes with its peers: shortly after a change, and periodically in case a
- * message was lost. Each peer has one `SyncSession`, which sees only the scopes that the peer may replicate.
+ * message was lost. Each peer has one `SyncSession`, which runs the sync protocol and sees only the scopes that the peer may
+ * replicate. A sync ends as `clean` or `merged` if the two replicas are now equal, and otherwise as `unequal` or `refused`.
  *
- * The scopes' replica lists and the last sync result for each peer are durable. Sessions are not, and an interrupted one starts
+ * The scopes' replica lists and the last sync result for each peer are durable. Sessions are not, and an interrupted sync starts
  * again.
  */
 import { memory, memorySync } from '../../../core/contracts/index.ts';
@@ -20,6 +21,7 @@ import type { ScopeRegistry } from './scope-registry.ts';
 import { type SessionOutput as SessionHeard, type SyncResult, SyncSession } from './sync-session.ts';
 
 export const PEER_TABLE = 'peer';
+/** The prefix of the timers that continue a session's search for the records in which two replicas differ. */
 const SEARCH = 'sync/search/';
 const SYNC_DELAY_MS: Millis = 50; // the delay after a change, so that a burst of writes is synced together
 const SYNCS_PER_TURN = 32; // syncs started, or scopes examined, per turn
@@ -44,29 +46,32 @@ export class PeerSync implements MemoryPart {
   /** The scope whose syncs are being started, and its remaining peers. */
   #starting: { readonly scope: string; readonly peers: string[] } = { scope: '', peers: [] };
   /**
-   * Explicitly requested syncs, by peer and scope. `by` has the addresses to notify. `next` means that a sync was already running
-   * and may miss recent writes, so the result of the following one is reported.
+   * Explicitly requested syncs, by peer and scope. `by` has the addresses to notify. `next` is true if a sync was already running
+   * when the request arrived. That sync may miss recent writes, so the result of the next sync is reported instead.
    */
   readonly #requested = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
-  /** By peer and scope, requests that a region restriction denied, and whether each was recorded in the ledger. */
+  /**
+   * By peer and scope, the sync requests that were denied because the peer is outside the scope's region. The value is whether
+   * the denial has been recorded in the ledger.
+   */
   readonly #regionDenials: Map<string, boolean> = new Map();
   /** Whether the timer for periodic syncs has been started. */
   #isPeriodicTimerSet = false;
   /** Called with the result of every sync. */
   onSyncEnded: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
-  /** Called when a stream to this peer opens or closes, which loses any messages in flight. */
+  /** Called when a direct connection (a stream) to this peer opens or closes, which loses any messages in flight. */
   reconnected: (peer: string) => void = () => {};
-  /** Peers that are reached over streams. */
+  /** Peers that are reached only while a direct connection to them is open. */
   readonly #onDemand: Set<string> = new Set();
   /** By peer, byte counts that have not been added to a `PeerState` yet. */
   readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
-  /** By peer and scope, operations transferred in snapshots that have not been added to a result yet. */
+  /** By peer and scope, the number of operations that snapshots transferred, until it is added to a sync's result. */
   readonly #compacted: Map<string, { sent: number; received: number }> = new Map();
   readonly #salt: string | null;
 
   /**
-   * `primaries` is set if the hosts share a coordination store. `salt` is a fingerprint of the secret that salts the sync
-   * sketches.
+   * `primaries` elects the single writer (the primary) of the scopes that have one, and is set if the hosts share a coordination
+   * store. `salt` is a fingerprint of the secret that salts the digests which replicas compare.
    */
   constructor(
     scopes: ScopeRegistry,
@@ -103,6 +108,10 @@ export class PeerSync implements MemoryPart {
     } else if (table === 'scope') out.timer(`${this.name}/all`, now + SYNC_DELAY_MS); // catch up after a restart
   }
 
+  /**
+   * Handles the timers. `sync/all` makes every loaded scope due, and `sync/moved` follows a change. Both then start a batch of
+   * due syncs.
+   */
   timer(key: string, turn: Turn): void {
     if (key === HEALTH) return this.#measureHealth(turn);
     if (key.startsWith(SEARCH)) {
@@ -184,7 +193,8 @@ export class PeerSync implements MemoryPart {
       const zeroCounts = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
       this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...zeroCounts }, incoming);
     }
-    if (state === 'opened') this.#session(peer, incoming); // the session's greeting also gives the stream this host's time
+    // Opening a session sends a greeting, which also carries this host's time.
+    if (state === 'opened') this.#session(peer, incoming);
     this.reconnected(peer);
     return { ok: true };
   }
@@ -255,6 +265,7 @@ export class PeerSync implements MemoryPart {
     return null;
   }
 
+  /** Acts on what a session returned: stores the scopes that changed, records the finished syncs and sends the replies. */
   #applyOutput(peer: string, output: SessionHeard, turn: Turn): void {
     for (const [key, isAudited] of this.#regionDenials) {
       if (isAudited) continue;
@@ -306,7 +317,8 @@ export class PeerSync implements MemoryPart {
 
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
-      if (bytes.length > MESSAGE_BYTES_MAX) continue; // a single memory this large is rejected when it is learned
+      // Nothing is lost here: a memory that is too large for one message is rejected when it is learned.
+      if (bytes.length > MESSAGE_BYTES_MAX) continue;
       this.countTraffic(peer, 'sent', bytes.length, out);
       out.send({
         contract: memorySync.SessionEvent,
@@ -399,7 +411,7 @@ export class PeerSync implements MemoryPart {
     return now - Math.max(equalAt, since);
   }
 
-  /** Returns the other hosts that replicate a scope. */
+  /** Returns the other hosts that replicate a scope. With a replication `factor`, only that many of the top-ranked hosts do. */
   peersFor(name: string): readonly string[] {
     const settings = this.#scopes.settings(name);
     const all = eligibleHosts(name, settings).filter((host) => host !== this.#host);

@@ -40,6 +40,7 @@ export class PolicyCheck {
     }
     if (decision.verdict === 'allow') return null;
     const { policy, reason, policies = [] } = decision;
+    // The verb of the contract's name, such as `learn` in `memory.intent.learn.v1`.
     const operation = type.split('.')[2] ?? type;
     out.audit({ kind: 'decision', body: { memory: 'denied', by: principal, what: operation, scope, policy, reason, policies } });
     const why = policies.length === 0 ? reason : `${reason} by ${policies.join(', ')}`;

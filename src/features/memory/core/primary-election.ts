@@ -1,14 +1,14 @@
 /**
  * Elects the primary of each memory scope that has a single writer. Time is divided into terms, and the first host to write a
- * term's key in the coordination store is its primary. A key is set only once, so a term never has two primaries, even during a
- * network partition. The primary claims the next term in advance, before the other hosts may.
+ * term's key in the coordination store is that term's primary. A key is set only once, so a term never has two primaries, even
+ * during a network partition. The primary claims the next term in advance, while the other hosts claim only the current term.
  *
  *   term 7   host A is primary, and claims term 8
  *   term 8   host A is primary, and crashes before it claims term 9
  *   term 9   the first other host to claim it is primary
  *
- * Nothing here is durable: after a crash, the coordination store is asked again. Hosts without one use the order in
- * `Syncs.currentPrimary`.
+ * Nothing here is durable: after a crash, the coordination store is asked again. Hosts that have no coordination store use a
+ * fixed ranking instead (`PeerSync.currentPrimary`).
  */
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
@@ -16,7 +16,7 @@ import { type ScopeSettings, baseScopeName } from './access.ts';
 import { type MessageHandler, type MemoryPart, coordinationActivity, type Turn } from './actor-part.ts';
 
 const TERM_INTERVALS = 3; // length of a term in sync intervals; a primary that is down for this long is replaced
-const CHECKS_PER_TERM = 3; // checks per term
+const CHECKS_PER_TERM = 3; // how often in each term a host checks whether it should claim a term
 
 export class PrimaryElection implements MemoryPart {
   readonly name = 'primary';

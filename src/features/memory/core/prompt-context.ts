@@ -1,15 +1,16 @@
 /**
- * Builds prompt text from memories within a token budget. Working-memory (`instant`) notes come first, then skills, facts and
- * episodes, each in rank order. Each recalled line shows its author, status and confidence. A memory is included in full or not
- * at all, except that one larger than the whole budget is excerpted.
+ * Builds prompt text from memories within a token budget. Short-lived (`instant`) notes come first, then skills, facts and
+ * episodes, each in rank order. Each recalled line shows its author, its status (such as observed or inferred) and its
+ * confidence. A memory is included in full or not at all. Only a memory that is larger than the whole budget is shortened to an
+ * excerpt.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { utf8Length } from '../../../core/protocol/limits.ts';
 
-const BYTES_PER_TOKEN = 3; // prose has four to five and code three, so this errs toward staying under budget
+const BYTES_PER_TOKEN = 3; // prose has four to five bytes per token and code has three, so this errs toward staying under budget
 const EXCERPT_BYTES_MIN = 160; // a shorter excerpt is not useful
 const EXCERPTS_PER_BUDGET = 3;
-const KEYWORD_CHARS = 5; // this prefix of a word also matches its inflected forms
+const KEYWORD_CHARS = 5; // only this many characters of a keyword are matched, so that its inflected forms match too
 
 const SECTIONS = [
   { title: 'Now', type: 'instant' },
@@ -29,8 +30,9 @@ interface Item {
 }
 
 /**
- * Builds the context. `attended` has the working-memory notes, newest first, and `found` the search results, best first. `gaps`
- * lists reasons why the results may be incomplete, and is copied to the output.
+ * Builds the context. `attended` has the short-lived notes, newest first, and `found` the search results, best first. `gaps`
+ * lists reasons why the results may be incomplete, and is copied to the output. In the output, `left` counts the memories that
+ * did not fit.
  */
 export function buildContext(
   tokens: number,
@@ -94,6 +96,7 @@ function excerptLine({ id, text, notes, why }: Item, freeBytes: number, budget: 
   if (bytes < EXCERPT_BYTES_MIN) return null;
   const span = Math.floor((bytes * text.length) / utf8Length(text));
   const passage = Math.min(Math.max(0, text.length - span), Math.max(0, bestPassage(text, why, span) - Math.floor(span / 8)));
+  // Do not start in the middle of a surrogate pair.
   const start = /[\udc00-\udfff]/.test(text[passage]!) ? passage + 1 : passage;
   let excerpt = '';
   let size = 0;
@@ -104,7 +107,10 @@ function excerptLine({ id, text, notes, why }: Item, freeBytes: number, budget: 
   return formatLine(`${start > 0 ? '…' : ''}${excerpt}${start + excerpt.length < text.length ? '…' : ''}`, all);
 }
 
-/** Returns the offset at which the most distinct keywords occur within three quarters of `span` characters. */
+/**
+ * Returns the offset at which the most distinct keywords occur within three quarters of `span` characters. The keywords are the
+ * quoted words in `why`.
+ */
 function bestPassage(text: string, why: string, span: number): number {
   const lower = text.toLowerCase();
   const keywords = Array.from(why.matchAll(/"([^"*]+)\*?"/g), ([, word]) => word!.slice(0, KEYWORD_CHARS));

@@ -1,7 +1,8 @@
 /**
- * The part of the memory actor that handles recall and context requests. The search runs as an activity on an index outside the
- * actor. This part chooses the scopes that the sender may read beforehand, and checks access to each result afterwards. Pending
- * requests are not durable, because their callers do not survive a crash either.
+ * The part of the memory actor that handles recall requests, which return matching memories, and context requests, which return
+ * them as prompt text. The search runs as an activity on an index outside the actor. Before the search, this part chooses the
+ * scopes that the sender may read. After the search, it checks access to each result. Pending requests are not durable, because
+ * their callers do not survive a crash either.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -23,6 +24,7 @@ const GAP_CHARS_MAX = 512;
 const CAUSE_CHARS_MAX = 400;
 
 interface PendingRecall {
+  /** The request's sender and envelope. */
   readonly heard: Pick<MessageTurn, 'speaker' | 'envelope'>;
   readonly request: memory.RecallRequest;
   /** The token budget of a context request, or null for a plain recall. */
@@ -41,6 +43,7 @@ export class Recalls implements MemoryPart {
   readonly #entries: EntryRequests;
   readonly #trust: TrustEvidence;
   readonly #replicas: Replicas;
+  /** Whether to leave out memories that the consensus group has not agreed to yet. */
   readonly #isAgreedOnly: boolean;
   readonly #pending: Map<string, PendingRecall> = new Map();
 
@@ -61,13 +64,13 @@ export class Recalls implements MemoryPart {
     ];
   }
 
-  /** Resumes the requests that waited for a write (`request.after`) that is now visible. */
+  /** A request can name a write (`request.after`) that it must see. This resumes the requests whose write has become visible. */
   resumeWaiting(turn: Turn): void {
     for (const [key, pending] of this.#pending) {
       if (pending.request.after === undefined || !this.#isVisible(pending.request.after)) continue;
       turn.out.timer(key, null);
       const { after: _, ...request } = pending.request;
-      // The awaited memory can be in a federation that this host did not know when the request arrived.
+      // The awaited memory can be in a federation that this host did not know when the request arrived, so add any new scopes.
       const { speaker: requester } = pending.heard;
       const joined =
         request.scopes === undefined ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each)) : [];
@@ -171,7 +174,8 @@ export class Recalls implements MemoryPart {
   }
 
   #defaultScopes(requester: Requester): readonly string[] {
-    // Leave out control scopes: federation membership is not an agent's memory, and does not belong in a prompt.
+    // Leave out `control/` scopes. They hold a federation's membership, which is not an agent's memory and does not belong in a
+    // prompt.
     const shared = [...this.#scopes.federatedNames()].filter(
       (name) => !name.startsWith('control/') && mayRead(requester, name, this.#scopes.settings(name)),
     );

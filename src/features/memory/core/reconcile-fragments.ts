@@ -9,7 +9,7 @@ import { type ByteReader, ByteWriter } from './byte-codec.ts';
 
 /** A request of up to this size needs no fragments. */
 export const FRAGMENT_BYTES = 180_000;
-const REQUEST_BYTES_MAX = 33_554_432; // a list of `LOGS_MAX` logs is smaller than this
+const REQUEST_BYTES_MAX = 33_554_432; // enough to list the most logs that a scope can have (`LOGS_MAX` in `scope.ts`)
 
 /** Splits a request into fragments. `id` distinguishes it from earlier requests. */
 export function splitIntoFragments(request: Uint8Array, id: number): readonly Uint8Array[] {

@@ -1,10 +1,13 @@
 /**
- * Builds and parses the binary payloads with which two replicas of a memory scope find and exchange missing operations.
+ * Builds and parses the binary messages with which two replicas of a memory scope find and exchange missing operations.
  * `sync-session.ts` decides when to send them.
  *
- * A frontier lists the signed length of every log. With many logs, replicas instead compare a sketch of the logs' heads: a
- * rateless invertible Bloom lookup table (RIBLT), whose cells decode to the differences. `wants` is a request, and `delta` its
- * reply. A log is frozen if its author signed two histories (a fork).
+ * A scope has many logs. A log's 8-byte id is held as two integers, `low` and `high`. Its head is its latest signed hash, and a
+ * segment is a signed range of it. A log is frozen if its author signed two histories (a fork), which a fork proof shows.
+ *
+ * `wants` is a request, and `delta` is its reply. A frontier is a request that lists the signed length of every log. With many
+ * logs, replicas instead compare a sketch of the logs' heads: a rateless invertible Bloom lookup table (RIBLT), whose cells
+ * decode to the differences.
  *
  *   few logs                                         many logs
  *   A ── frontier ───────────────────────────▶ B    A ── one cell of the sketch ─────────▶ B   if equal, done
@@ -15,7 +18,8 @@
  *   entry     log id (8 bytes) · signed length * 2, + 1 if frozen · if u8 is 1, 4 bytes of the head or the fork position
  *   delta     u8 1 · fork proofs · segments
  *
- * If the operations are equal but a peer has withheld some payloads, those are requested individually:
+ * An operation can arrive `stripped`, with a hash in place of its payload (its values). Unless the operation was erased, the
+ * payload counts as withheld, and is requested individually:
  *
  *   wants     u8 2 · positions
  *   delta     u8 2 · positions, each with the length and bytes of its payload
@@ -38,7 +42,10 @@ const PAYLOADS_BYTES = 49_152; // per reply with individual payloads, which is a
 /** The flag of a request that also asks for all unlisted logs. */
 const ALL = 1;
 
-/** Encodes the replica's frontier as a request, in the same order on every replica. Suits scopes with few logs. */
+/**
+ * Encodes the replica's frontier as a request, in the same order on every replica. Empty logs (not `headKnown`) are left out.
+ * Suits scopes with few logs.
+ */
 export function frontier(scope: Scope): Uint8Array {
   const logs = scope.logs.filter((each) => each.headKnown).toSorted((a, b) => a.low - b.low || a.high - b.high);
   return writeWants({ all: true, logs, digests: [] });
@@ -94,7 +101,10 @@ export type SyncReply =
     }
   | { readonly ok: false; readonly reason: 'bytes' };
 
-/** Builds the reply to a peer's request, with about `bytesMax` bytes of operations at most. */
+/**
+ * Builds the reply to a peer's request, with about `bytesMax` bytes of operations at most. For each log that the peer lists, it
+ * sends what the peer lacks, and asks for what only the peer has. It then sends the unlisted logs that the peer asked for.
+ */
 export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: number = DELTA_BYTES_MAX): SyncReply {
   if (request[0] === PAYLOADS) return answerPayloadRequest(scope, new ByteReader(request, 1));
   const wants = readWants(request);
@@ -164,7 +174,8 @@ export function missingPayloads(scope: Scope): Uint8Array | null {
   writer.byte(PAYLOADS);
   let last: Log | null = null;
   for (const log of scope.logs) {
-    if (log.folded >= log.foldable) continue; // only a log that is not fully applied can be waiting for payloads
+    // Skip a log whose valid operations are all applied: it cannot be waiting for payloads.
+    if (log.folded >= log.foldable) continue;
     if (writer.at >= PAYLOADS_BYTES) break;
     for (const sequence of log.stripped) if (!log.erasing.has(sequence)) last = writePosition(writer, last, log, sequence);
   }
@@ -219,7 +230,10 @@ function readPosition(scope: Scope, last: Log | null, from: ByteReader): [Log | 
 export interface DeltaResult {
   readonly added: number;
   readonly forked: boolean;
-  /** Rejected segments. `signature` or `bytes` can also mean that the log has forked: see `requestWholeLogs`. */
+  /**
+   * Rejected segments. The reasons `signature` and `bytes` (malformed) can also mean that the log has forked: see
+   * `requestWholeLogs`.
+   */
   readonly refused: readonly { readonly log: LogName; readonly reason: LogRefusal | 'not-admitted' }[];
   /** Whether the delta was malformed, so that the rest of it was not read. */
   readonly bytes: boolean;
@@ -295,9 +309,9 @@ export function splitDelta(
 }
 
 /**
- * Builds a request for a peer whose log heads are equal but whose state differs. It asks for the rest of each log that is not
- * fully applied here, and for all of each log that contributes to a differing record. Yields the number of records examined, once
- * per log.
+ * Builds a request for a peer whose log heads are equal but whose state differs. `cells` is the peer's sketch of its records (the
+ * states of its memories). The request asks for the rest of each log that is not fully applied here, and for all of each log that
+ * contributes to a differing record. Yields the number of records examined, once per log.
  */
 export function* compareStates(scope: Scope, cells: Uint8Array): Generator<number, Uint8Array> {
   const decoded = scope.fold.sketch.decode(cells);
@@ -320,9 +334,9 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
 }
 
 /**
- * Builds a request for the whole of each log whose segment did not continue the local copy, or returns null if there is none.
- * Either the sender forged the data, or the log has forked and the whole log will prove it. Send this only once per exchange,
- * because a forger would fail again.
+ * Builds a request for the whole of each log whose segment did not continue the local copy, or returns null if there is no such
+ * log. Either the sender forged the segment, or the log has forked and the whole log will prove it. Send this request only once
+ * per exchange, because a forged log would just be rejected again.
  */
 export function requestWholeLogs(scope: Scope, { refused }: DeltaResult): Uint8Array | null {
   const entries: Entry[] = [];

@@ -1,7 +1,10 @@
 /**
- * Computes what a reader sees of a replicated record: each field's value, and whether concurrent writes contest it. The view is
- * derived on every read from the live (not superseded) writes, and is never stored. Equal values from different authors count as
- * one value.
+ * Computes what a reader sees of a replicated record (one memory): each field's value, and whether concurrent writes contest it.
+ * The view is derived on every read from the live writes, those that no later write has superseded, and is never stored. Equal
+ * values from different authors count as one value.
+ *
+ * Each field has a CRDT kind, which the scope's definition (`ScopeTerms`) gives: a counter, an add-wins or remove-wins set
+ * (`aw-set`, `rw-set`), a last-writer-wins or multi-value register (`lww`, `mvr`), or a custom merge function.
  */
 import { compareBytes, equalBytes } from '../../../core/kernel/index.ts';
 import { compareStamps } from '../../../core/structures/index.ts';
@@ -56,7 +59,7 @@ export const EVERY_FIELD = -1;
 
 /**
  * Returns a record's live items in the fields of the bit mask `wanted`, oldest first. Items that cannot be decrypted are left
- * out.
+ * out. `live` is a flat list of pairs: an operation's numeric id, and the bit mask of its live items.
  */
 export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log[], wanted: number = EVERY_FIELD): LiveItem[] {
   const operations: { readonly log: Log; readonly sequence: number; readonly mask: number }[] = [];
@@ -75,6 +78,7 @@ export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log
       const field = operation.fields[item]!;
       const action = operation.actions[item]!;
       const start = from.at;
+      // Skip an item that is not live, or whose field is not wanted.
       if (((mask >>> item) & (wanted >>> field) & 1) === 0) {
         if (action !== ACTIONS.delete && !withheld) skipValue(from);
         continue;

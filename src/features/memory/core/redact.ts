@@ -50,13 +50,14 @@ export function redact(
     const value = entry[field];
     return value === null || drop.includes(field) ? null : clean(value, limit);
   };
-  // Scope and author names are checked only for the given words, because the key in a federation's name can look like a telephone
-  // number.
+  // Scope and author names are checked only for the given words, not for personal data. A scope's name can contain part of a
+  // public key, whose digits can look like a telephone number.
   const hasRedactedWord = (text: string): boolean => findSpans(text, wanted, false).length > 0;
   const { document, ...rest } = entry;
   const { scope, author, tags, links = [], events = [] } = entry;
   return {
     ...rest,
+    // A binary document cannot be redacted, so it is dropped whenever any text is to be replaced.
     ...(document !== undefined && !replaces && !drop.includes('document') ? { document } : {}),
     scope: hasRedactedWord(scope) ? /^[a-z]+/.exec(scope)![0] : scope,
     text: clean(entry.text, memory.TEXT_CHARS_MAX),

@@ -1,7 +1,11 @@
 /**
- * Tracks which operations of a replica's memory scopes a shared store (such as PostgreSQL or Redis) already has. It applies rows
- * read from the store, and computes the rows to write. A row is a signed segment of one log, or a snapshot of a compacted scope,
- * which replaces all earlier rows of that scope.
+ * Tracks which operations of a replica's memory scopes a shared store (such as PostgreSQL or Redis) already has. The replicas
+ * sync through that store, which is called relaying. This class applies the rows read from the store, and computes the rows to
+ * write.
+ *
+ * A row is either a segment (a signed range of one log) or a snapshot of a compacted scope, which replaces all earlier rows of
+ * that scope. When a memory is erased, its operations are `stripped` of their payloads, and the rows that contain them are
+ * rewritten. A write has an `expected` row version: 0 if the row must be new, or null if any version may be overwritten.
  *
  *   row   u8 kind · length of the scope's name · the name · a segment (see `log.ts`) or a snapshot (see `snapshot.ts`)
  */
@@ -20,7 +24,7 @@ import { mergeSnapshot, readSnapshot, Snapshot } from './snapshot.ts';
 const [SEGMENT, SNAPSHOT] = [1, 2];
 const SEGMENT_BYTES = 131_072;
 const BATCH_BYTES = 4_194_304;
-const AUTHORS_MAX = 900; // the list is passed on to peers, whose contract allows 1,000
+const AUTHORS_MAX = 900; // a scope's list of authors is passed on to peers, in a message that allows 1,000
 /** The cost of a step, in units of one applied operation. */
 const [ROW_COST, RECORD_COST] = [20, 2];
 
@@ -29,7 +33,7 @@ export class BadRow extends Error {}
 
 export interface Outgoing {
   readonly rows: readonly RowWrite[];
-  /** Whether the rows replace a whole scope, so that they may be written only if the store has not changed since it was read. */
+  /** Whether the rows replace a whole scope. They may then be written only if the store has not changed since it was read. */
   readonly isExclusive: boolean;
   /** Whether more rows remain to be written after these. */
   readonly hasMore: boolean;
@@ -39,6 +43,7 @@ interface StoredSegment {
   readonly version: number;
   readonly from: number;
   readonly to: number;
+  /** How many of the segment's operations have had their payloads erased in the stored row. */
   readonly stripped: number;
   readonly signature: Uint8Array;
 }
@@ -49,7 +54,10 @@ interface StoredLog {
   readonly rows: Map<string, StoredSegment>;
   /** Rows beyond a gap, by their first sequence number. Gaps occur because a rewritten row is read after those that follow it. */
   readonly waiting: Map<number, { readonly row: SharedRow; readonly segment: Segment }[]>;
-  /** The log's count of erased payloads when no row last needed rewriting. Lets `#staleRows` skip its scan. */
+  /**
+   * The value of `log.stripped.size` at the last scan that found no row to rewrite. While it is unchanged, `#staleRows` skips its
+   * scan.
+   */
   clean: number;
 }
 
@@ -67,7 +75,8 @@ export class RelayIndex {
   }
 
   /**
-   * Applies rows in version order, and yields the cost of each step. `turn.at` is the current turn.
+   * Applies rows in version order, and yields the cost of each step. The caller spreads the steps over several turns, and keeps
+   * `turn.at` set to the current turn.
    * @throws BadRow
    */
   *apply(rows: readonly SharedRow[], turn: { readonly at: RelayTurn }): Generator<number, void> {
@@ -101,8 +110,8 @@ export class RelayIndex {
   }
 
   /**
-   * Returns the rows to write next. Erased text is removed only after its erase operation is in the store, or readers would wait
-   * for the missing text.
+   * Returns the rows to write next. Rows with erased text are rewritten last, once the erase operation is in the store. Otherwise
+   * other replicas would see a missing payload without a reason, and wait for it.
    */
   outgoing(turn: RelayTurn): Outgoing {
     const held = [...turn.scopes.names()].flatMap((name) => (this.isShared(name, turn) ? (turn.scopes.get(name) ?? []) : []));
@@ -124,6 +133,7 @@ export class RelayIndex {
     return { rows, isExclusive: false, hasMore: false };
   }
 
+  /** Applies a segment row, and any waiting rows that it connects to. A row beyond a gap is put in `waiting`. */
   *#takeSegment(name: string, row: SharedRow, segment: Segment, turn: { readonly at: RelayTurn }): Generator<number, void> {
     const stored = this.#storedLog(name, segment.name);
     if (segment.from > stored.length) {
@@ -148,6 +158,9 @@ export class RelayIndex {
     }
   }
 
+  /**
+   * Merges a snapshot with the local scope into a new copy of the scope (its next generation), which then replaces the local one.
+   */
   *#takeSnapshot(name: string, bytes: Uint8Array, turn: { readonly at: RelayTurn }): Generator<number, void> {
     const older = admit(name, [], turn.at);
     const compactedLogs = yield* readSnapshot([bytes], older.scope, true);
@@ -163,6 +176,7 @@ export class RelayIndex {
       const before = scopes.replace(name, next, turn.at);
       turn.at.replaced(name);
       for (const _ of scopes.cleanUpReplaced(before, put)) yield RECORD_COST;
+      // An infinite cost ends the turn, so this waits until the new scope's entries have been derived.
       while (next.hasStaleEntries) yield Infinity;
       if (erased) put(memory.ERASED_TABLE, hex(next.scope.hash.subarray(0, 8)), name);
     } else for (const _ of next.logs.dropAll((key) => put('log', key, null))) yield RECORD_COST;
@@ -172,8 +186,8 @@ export class RelayIndex {
   }
 
   /**
-   * Whether the scope must be written as a snapshot. Compacted operations cannot be written as segments, either to add them or to
-   * remove their text.
+   * Whether the scope must be written as a snapshot. Operations before a log's compaction point (`log.base`) cannot be written as
+   * segments. A snapshot is therefore needed if the store lacks some of them, or if a compacted scope has text to erase.
    */
   #needsSnapshot({ name, scope }: EntryScope): boolean {
     const storedLength = (log: Log): number => this.#storedLog(name, log.name).length;

@@ -1,8 +1,10 @@
 /**
- * The part of the memory actor that lets the shared-store sync code (the "relay") access the scopes inside the actor's turns.
- * Operations can be larger than a message, so the message carries only a job number and the work is passed through `RelayJobs`.
+ * The part of the memory actor that gives the "relay" access to the scopes. The relay is the code that syncs with a shared store,
+ * such as Redis or PostgreSQL. It runs outside the actor, but may touch the scopes only during a turn. Its data can be larger
+ * than a message, so it registers a job in `RelayJobs` and sends only the job's number.
  *
- * It also stores claims: the idempotency keys of memories that the shared store does not have yet.
+ * This part also stores claims. A claim is the idempotency key with which a memory was learned, kept until the shared store has
+ * that memory.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -52,8 +54,8 @@ export class Relay implements MemoryPart {
   }
 
   /**
-   * Stores a claim in the same commit as its memory, so that a replica can find out even after a crash that another one used the
-   * key first.
+   * Stores a claim in the same commit as its memory. Even after a crash, this replica can then find out whether another replica
+   * used the same idempotency key first. A key that equals the message's id is only the default, and needs no claim.
    */
   recordClaim({ type, id, source, idempotencyKey }: Envelope, answer: memory.MemoryAnswer, { out }: Turn): void {
     if (!this.#jobs.deduplicates || type !== memory.LearnIntent.type || idempotencyKey === id || !answer.ok) return;

@@ -1,10 +1,13 @@
 /**
- * The part of the memory actor that tracks how far each replica of a scope has got, and acts on it:
+ * The part of the memory actor that tracks how many operations each replica of a scope has, and acts on that:
  *
  * - It lets requests wait until enough replicas have a write (barriers).
  * - It compacts the operations that all replicas have.
  * - It starts snapshot transfers for replicas that lack compacted operations.
- * - It reports withheld operations, exceeded quotas and forked logs.
+ * - It reports withheld operations, exceeded quotas, and forked logs (whose author signed two histories).
+ *
+ * Hosts periodically announce their heads, which here means the signed length of each log. A peer that announces operations but
+ * never sends them is withholding them. A log's `base` is its compaction point, and `folded` counts its applied operations.
  *
  * The log lengths at the last successful sync with each peer are durable, so that hosts that rarely connect can compact too.
  * Other progress is rebuilt by syncing after a restart.
@@ -30,7 +33,8 @@ import type { PeerSync } from './peer-sync.ts';
 const COMPACTION_DELAY_MS: Millis = 20;
 const BARRIER_TIMEOUT_MS: Millis = 30_000;
 const COMPACTION_MIN = 1024; // a compaction starts only when this many operations are eligible
-const COMPACTION_BATCH = 256; // operations per compaction, but at least one log; the kept ones are copied and stored in one turn
+// Operations per compaction, but at least one log's; small because the operations that remain are copied in one turn.
+const COMPACTION_BATCH = 256;
 const COMPACTION_STEP = 400; // operations read per turn, in well under a millisecond
 const DAY: Millis = 86_400_000;
 const HEADS_MAX = 4000; // log heads per message
@@ -50,7 +54,8 @@ interface AnnouncedLog {
   /** How many syncs with the peer have ended since the announcement without delivering the operations. */
   barren: number;
 }
-const EMPTY_SYNCS_MAX = 2; // such syncs before the peer is reported; one may have ended before it had the operations itself
+// A peer is reported after this many syncs without the operations; the first may have ended before the peer had them.
+const EMPTY_SYNCS_MAX = 2;
 
 /** A problem with a peer or an author, reported to this host's operator. */
 export interface ReplicaProblem {
@@ -103,6 +108,7 @@ export class Replicas implements MemoryPart {
   readonly #evicted: Set<string> = new Set();
   readonly #host: string;
   #count = 0;
+  /** Whether the timer that announces heads has been started. */
   #watching = false;
 
   constructor(scopes: ScopeRegistry, config: MemoryConfig, syncs: PeerSync, host: string) {
@@ -112,7 +118,7 @@ export class Replicas implements MemoryPart {
     this.#syncs = syncs;
     this.#transfers = new SnapshotTransfers(`${this.name}/snapshot`, scopes, config.quota, {
       onScopeReplaced: (peer, name, turn) => {
-        this.#peerLengths.delete(name); // the new scope has different log indexes
+        this.#peerLengths.delete(name); // the scope was replaced by a merged copy, which numbers its logs differently
         this.#compactions.delete(name);
         this.#syncs.restart(peer, name, turn);
       },
@@ -209,8 +215,8 @@ export class Replicas implements MemoryPart {
   }
 
   /**
-   * Calls `done` once enough replicas for `level` have synced with this one, or after the timeout `within`. `has` selects peers
-   * that need no further sync.
+   * Calls `done` once enough replicas for `level` have synced with this one, or after the timeout `within`. Peers for which
+   * `isUpToDate` returns true count without a sync.
    */
   barrier(
     scope: string,
@@ -231,6 +237,7 @@ export class Replicas implements MemoryPart {
     for (const peer of peers) this.#syncs.begin(peer, scope, turn);
   }
 
+  /** Continues a compaction (`cut`) or a snapshot transfer, times out a barrier, or announces heads. */
   timer(key: string, turn: Turn): void {
     const [, what, ...rest] = key.split('/');
     if (what === 'cut') this.#compact(rest.join('/'), key, turn);
@@ -299,6 +306,7 @@ export class Replicas implements MemoryPart {
     this.#scheduleCompaction(name, now, out);
   }
 
+  /** Replies once enough replicas have the write whose operation id is `token`. */
   #await(
     {
       token,
@@ -352,9 +360,9 @@ export class Replicas implements MemoryPart {
   }
 
   /**
-   * Returns the peers that must have an operation before it is compacted. Peers absent for longer than `evictAfter` are left out,
-   * but only if a majority is present, or exactly half including the top-ranked host. Otherwise both sides of a partition could
-   * compact what the other lacks.
+   * Returns the peers that must have an operation before it is compacted. Peers that have been absent for longer than
+   * `evictAfter` are left out, but only if the remaining hosts are a majority. Exactly half is enough if that half includes the
+   * top-ranked host. Without this rule, both sides of a network partition could compact operations that the other side lacks.
    */
   #requiredPeers(name: string, { now, out }: Turn): readonly string[] {
     const peers = this.#syncs.peersFor(name);
@@ -371,6 +379,7 @@ export class Replicas implements MemoryPart {
     return reachable;
   }
 
+  /** Starts the scope's compaction or runs its next step, and schedules the next step or batch. */
   #compact(name: string, key: string, turn: Turn): void {
     const { now, out } = turn;
     if (this.#transfers.blocksCompaction(name)) return void this.#compactions.delete(name);
@@ -425,6 +434,7 @@ export class Replicas implements MemoryPart {
     }
   }
 
+  /** Handles a peer's announcement, and remembers each log of which the peer has more than this host. */
   #compareHeads(
     { scope: name, heads }: { readonly scope: string; readonly heads: string },
     { envelope, now }: MessageTurn,
@@ -478,7 +488,7 @@ export class Replicas implements MemoryPart {
     const found: ReplicaProblem[] = [...this.#transfers.refusals()];
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#announcedByPeers.values()) {
-      // Ignore a revoked peer: it has later operations of its own that no replica accepts.
+      // Skip a peer that may no longer hold the scope: a revoked peer has later operations of its own that no replica accepts.
       if (
         barren < EMPTY_SYNCS_MAX ||
         this.#transfers.isDownloading(scope) ||

@@ -2,11 +2,16 @@
  * The registry of all memory scopes on this host. It finds a scope by name or by a memory's id, and stores each change in the
  * transaction of the input that caused it. One hybrid clock timestamps the writes in all scopes.
  *
- * A scope's operation logs are loaded and verified by the first call that returns it. Until then it is "lazy" (only its summary
- * is in RAM) or "dormant" (only its name is). `findScopeName` and `getForCreate` work without loading it. The latter appends through a
- * "tail", a small temporary replica (see `lazy-scope.ts`).
+ * A scope's operation logs are loaded and verified by the first call that returns the scope. Until then the scope is "lazy" (only
+ * a small summary is in RAM) or "dormant" (only its name is). `findScopeName` and `getForCreate` work without loading a scope.
+ * `getForCreate` appends through a "tail", a small temporary replica (see `lazy-scope.ts`).
  *
- * An entry (`EngramRecord`) is the readable form of a memory, derived from its operations.
+ * - An entry (`EngramRecord`) is the readable form of a memory, derived from its operations. Entries that are out of date wait in
+ * the scope's backlog. A stored recovery mark says where the backlog starts, and the mark `all` covers every entry.
+ * - A partition is a scope named `<name>|<part>` that shares the settings of its base scope.
+ * - Merging a peer's snapshot builds a new copy of a scope, its next generation, which then replaces the current one.
+ * - Watched memories are those that the actor needs at startup, such as a federation's membership and encryption keys.
+ * - `EntryScope` wraps the replicated `Scope`, hence `scope.scope`.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { memory as contract } from '../../../core/contracts/index.ts';
@@ -42,8 +47,9 @@ export const AHEAD_MS_MAX = 5_000; // tolerated clock skew; operations dated fur
 const UNIVERSAL = 'universal';
 const PARTS_MAX = 1024; // partitions per scope
 const ENTRIES_PER_TURN = 16; // entries derived per turn: about a millisecond if they are encrypted
-const REFOLDED_MAX = 500; // operations refolded per turn: also about a millisecond
-const TAILS_MAX = 1024; // about 25 kB each, and every end user has a scope
+// Operations applied per turn while a scope's state is being rebuilt (refolded): also about a millisecond.
+const REFOLDED_MAX = 500;
+const TAILS_MAX = 1024; // tails kept in RAM; each takes about 25 kB, and every end user has a scope
 const TAG = /^[\da-f]{16}$/;
 /** How often to check whether future-dated operations have become due. */
 const FUTURE_CHECK_MS: Millis = 1000;
@@ -53,17 +59,24 @@ const GENERATION_TABLE = 'generation';
 /** Tables whose keys start with the scope's hash. Those in `PEER_KEYED_TABLES` are keyed by host and scope name. */
 const HASH_KEYED_TABLES: ReadonlySet<string> = new Set(['log', BACKLOG_MARK_TABLE, GENERATION_TABLE]);
 const PEER_KEYED_TABLES: ReadonlySet<string> = new Set(['peer', 'held']);
-/** The relation of the entries in a federation's control scope that deliver a group key to a host. */
+/**
+ * The relation of the entries that deliver a federation's encryption key (group key) to a host. They are in the scope
+ * `control/<id>`, while the federation's memories are in `collective/<id>`.
+ */
 export const GROUP_KEY = 'federation:key';
 
 export interface ScopesOptions {
   readonly crypto: Crypto;
   /** The key pair that signs this host's writes. */
   readonly keys: KeyPair;
-  /** Salts the sync sketches. Only replicas may know it, because it would let an attacker craft collisions. */
+  /**
+   * Salts the digests that replicas compare in a sync. Only replicas may know it, because it would let an attacker craft
+   * collisions.
+   */
   readonly secret: Uint8Array;
+  /** Decrypts the group keys that are addressed to this host. */
   readonly boxes: KeyBoxes;
-  /** See `ScopeOptions.epochSeed`. */
+  /** Random bits that make the names of new logs unique. See `ScopeOptions.epochSeed`. */
   readonly epochSeed?: number | undefined;
   /** Agents that are known to run on this host. */
   readonly residents: readonly string[];
@@ -108,7 +121,7 @@ export class ScopeRegistry {
   /** The summaries as last stored. */
   readonly #summaries: Map<string, ScopeSummary> = new Map();
   readonly #watched: WatchedEntries = new WatchedEntries();
-  /** Pairs of key and agent that have already been passed to `#agentKeys`. */
+  /** Pairs of key and agent that have already been passed to `#agentKeys`, which tracks the keys that each agent writes with. */
   readonly #knownAgentKeys: Set<string> = new Set();
   #stored: RecordSource;
   readonly #settings: Map<string, ScopeSettings> = new Map();
@@ -124,7 +137,7 @@ export class ScopeRegistry {
   readonly #recovering: Set<EntryScope> = new Set();
   /** Scopes with erased text that stale entries may still contain. */
   readonly #erased: Set<EntryScope> = new Set();
-  /** Scopes with operations that are future-dated or wait for the next step. */
+  /** Scopes with received operations that are not applied yet, because they are future-dated or did not fit in one turn. */
   readonly #withHeldOperations: Set<EntryScope> = new Set();
   /** The group keys of encrypted scopes. */
   readonly #groupKeys: Map<string, GroupKeys> = new Map();
@@ -140,9 +153,9 @@ export class ScopeRegistry {
   }
 
   /**
-   * Restores the registry from the records of all tables except `log` and `entry`, which are read from `stored`. Loads only the
-   * scopes that cannot be lazy, have unfinished work or have no summary yet. Returns the watched memories, which the actor needs
-   * at startup.
+   * Restores the registry from the records of all tables except `log` and `entry`, which are read from `stored`. `cold` lists the
+   * dormant scopes. A scope is loaded now only if it cannot be lazy, has unfinished work or has no summary yet. Returns the
+   * watched memories.
    */
   load(records: Iterable<StoredRecord>, stored: RecordSource, cold: StoredScopes | null = null): readonly memory.EngramRecord[] {
     this.#stored = stored;
@@ -243,13 +256,15 @@ export class ScopeRegistry {
   }
 
   configure(name: string, settings: ScopeSettings, now: Millis, out: Out): void {
-    for (const each of this.withPartitions(name)) this.#load(each); // load under the old settings, with which its entries were derived
+    // Load before the change, because the stored entries were derived under the old settings.
+    for (const each of this.withPartitions(name)) this.#load(each);
     const before = this.settings(name);
     this.#setSettings(name, settings);
     out.put('scope', name, settings as unknown as Json);
     const scope = this.#getOrCreate(name);
     this.#summarize(scope, [], out);
     if (before.former.length === 0 && settings.former.length === 0) return;
+    // The later operations of former members are invalid, so recompute which operations count.
     scope.scope.relimit(now);
     this.#dirty.add(scope);
   }
@@ -374,7 +389,8 @@ export class ScopeRegistry {
       for (const log of scope.scope.changed) this.#indexLog(log, scope.name);
       if (deriveBacklog && scope.scope.refold(REFOLDED_MAX)) work.left = 0;
       const refreshed = scope.refresh(work);
-      // Request a scrub of the store's files now, and again once the last entry with the erased text is gone.
+      // A record in `ERASED_TABLE` asks for deleted data to be scrubbed from the store's files. Ask now, and again once the last
+      // entry with the erased text is gone.
       if (erased) this.#erased.add(scope);
       if (erased || (this.#erased.has(scope) && !scope.hasStaleEntries))
         out.put(contract.ERASED_TABLE, scopeStorageKey(scope), scope.name);
@@ -433,8 +449,8 @@ export class ScopeRegistry {
     for (const entry of this.#storedEntries(scope, isReplaced)) {
       const { id, author, values } = entry;
       if (baseScopeName(name) === UNIVERSAL) this.#agentKeys.markUsed(author);
-      // Only entries that depend on others, are contested or have an unconfirmed author are derived again. The rest stay as
-      // stored.
+      // Derive an entry again only if it depends on other memories, has conflicting `values`, or has an unconfirmed author (shown
+      // as `key/...`). The other entries stay as stored.
       if (!isReplaced && !this.#dependsOnOthers(entry) && values.length === 0 && !author.startsWith('key/')) continue;
       if (!scope.invalidate(id) && isReplaced) deferred.put(contract.ENGRAM_TABLE, id, null);
     }
@@ -446,7 +462,8 @@ export class ScopeRegistry {
     for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
     if (damaged.length > 0) deferred.measure('skein_memory_damaged_records_total', damaged.length);
     for (const log of scope.scope.logs) this.#indexLog(log, name);
-    // Logs that changed while loading still hold erased text in the store, and the host may stop before it writes them again.
+    // A log changes while loading if loading removes erased text from it. The store still has that text, and the host may stop
+    // before it rewrites the log, so such a scope must be loaded at the next start too. So must a damaged scope.
     const isEager = damaged.length > 0 || scope.scope.changed.size > 0;
     this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager });
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
@@ -469,7 +486,10 @@ export class ScopeRegistry {
     }
   }
 
-  /** Whether a memory's entry depends on other memories of its scope. */
+  /**
+   * Whether a memory's entry depends on other memories of its scope: it is a skill (which has versions), cites sources, or is a
+   * fact that other facts can contradict.
+   */
   #dependsOnOthers({
     type,
     relation,
@@ -511,8 +531,8 @@ export class ScopeRegistry {
   }
 
   /**
-   * Returns the name of the scope that has the log in an id. If the log has no stored entry, this takes one lookup per unloaded
-   * scope.
+   * Returns the name of the scope that has the log whose tag begins this memory id. If that log has no stored entry, this takes
+   * one lookup per unloaded scope.
    */
   #scopeNameForId(id: string): string | null {
     const tag = id.slice(0, 16);
@@ -542,8 +562,8 @@ export class ScopeRegistry {
   }
 
   /**
-   * Records that an agent writes with this key. That can change the displayed author of universal memories, so those are loaded
-   * first.
+   * Records that an agent writes with this key. That can change the displayed author of memories in the `universal` scope, so
+   * that scope is loaded first.
    */
   #addAgentKey(agent: string, key: string): void {
     const pair = `${key} ${agent.slice(agent.indexOf('/') + 1)}`;
@@ -569,8 +589,8 @@ export class ScopeRegistry {
   }
 
   /**
-   * Creates an empty replica. A null `generation` means the stored one. For a tail, `tail` is the number of epochs that earlier
-   * tails used.
+   * Creates an empty replica of a scope. A null `generation` means the stored one. `earlierTailLogs` is set only for a tail, and
+   * is the number of logs that earlier tails used, so that the new log gets a different name.
    */
   #make(name: string, generation: number | null, tail?: number): EntryScope {
     const { crypto: primitives, keys, secret, rules, quota, folds, epochSeed } = this.#options;
@@ -597,6 +617,7 @@ export class ScopeRegistry {
     });
     assert(opened.ok, `cannot open a memory scope: ${opened.ok ? '' : opened.message}`);
     const hexKeys = new WeakMap<Uint8Array, string>(); // caches the hex form of a key, which all operations of a log share
+    // Returns the agent name if this signing key may write under that name, otherwise null.
     const speaker: ScopeRules['speaker'] = (key, named) => {
       const hexKey = hexKeys.get(key) ?? hex(key);
       hexKeys.set(key, hexKey);

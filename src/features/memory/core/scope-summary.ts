@@ -7,12 +7,12 @@ import { compareStamps, type HybridStamp } from '../../../core/structures/index.
 import type { Log } from './log.ts';
 
 /**
- * The format version of the memory actor's records. Version 2 added summaries, the `watched` table and the compact memory
- * encoding.
+ * The format version of the memory actor's records. Version 2 added summaries, the `watched` table (the memories that are read at
+ * startup) and the compact encoding of entries.
  */
 export const RECORD_VERSION = 2;
 export const SUMMARY_TABLE = 'summary';
-const AUTHORS_MAX = 256; // hosts of one agent; a scope with more is always loaded
+const AUTHORS_MAX = 256; // the most keys that a summary lists in `authors`; a scope with more is always loaded
 
 export interface ScopeSummary {
   readonly scope: string;
@@ -23,7 +23,10 @@ export interface ScopeSummary {
   readonly stamp: HybridStamp;
   /** For an agent's scope, the public keys that wrote to it. */
   readonly authors: readonly string[];
-  /** Whether the scope must be loaded on every start because the summary is not enough, for example when a log has forked. */
+  /**
+   * Whether the scope must be loaded on every start because the summary is not enough, for example when an author has signed two
+   * histories of a log.
+   */
   readonly isEager: boolean;
 }
 
@@ -32,8 +35,8 @@ export function emptySummary(scope: string): ScopeSummary {
 }
 
 /**
- * Returns the summary updated for new or changed logs. `own` is this host's key, and `before` is its usage in logs that are not
- * loaded.
+ * Returns the summary updated for new or changed logs. `ownKey` is this host's public key. `before` is how much quota that key
+ * has used in the logs that are not loaded.
  */
 export function summaryWithLogs(
   summary: ScopeSummary,

@@ -1,10 +1,15 @@
 /**
- * One replica of a memory scope: its signed operation logs, one per author and epoch, and the state that results from folding
- * (applying) them. The same set of operations gives the same state on every replica, whatever their order and batching.
+ * One replica of a memory scope: its signed operation logs, and the state that results from folding (applying) them. The same set
+ * of operations gives the same state on every replica, whatever their order and batching.
+ *
+ * An author is a signing key. It starts a new log, with a new epoch, each time it opens the scope. Logs arrive as segments, which
+ * are signed ranges of operations. An operation changes fields of one record (a memory), and each change is an item that is live
+ * until it is superseded. An erased operation is "stripped": its payload is replaced by a hash. `terms` is the scope's
+ * definition, such as its fields. A sketch is a compact set summary from which two replicas can compute their differences.
  *
  * Invalid input is rejected with a result value instead of an exception. An operation with a future timestamp is held back, with
  * the rest of its log, until its time comes. If an author signed two histories of a log (a fork), the log is frozen where they
- * diverge.
+ * diverge, and its later operations are ignored.
  *
  * This class has no timers, storage or transport. `reconcile.ts` encodes the logs for sending, and `log-storage.ts` for storage.
  */
@@ -23,7 +28,8 @@ import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, buildRecordVi
 export const LOGS_MAX = 1_000_000; // enough for 30,000 agents that restart daily for a month
 const DECLINED_MAX = 4096; // rejected logs that are remembered, so that a peer cannot exhaust RAM by inventing authors
 const OPERATIONS_PER_STEP = 128; // operations applied per step in stepwise mode: about half a millisecond
-const CELLS = 8192; // decodes about 5,900 differing log heads; beyond that, listing all logs is as short
+// A sketch of this size decodes about 5,900 differing logs; beyond that, a plain list of all logs is no longer.
+const CELLS = 8192;
 
 /** An operation's id, which is the same on every replica. */
 export interface Dot extends LogName {
@@ -51,7 +57,10 @@ export interface ScopeOptions {
   readonly quota?: Quota;
   /** If true, large amounts of work are left for calls to `refold` and `release`. By default they are done at once. */
   readonly stepwise?: boolean;
-  /** Random bits, new each time the scope is opened. They keep a replica's epochs distinct from those of its copies. */
+  /**
+   * Random bits, new each time the scope is opened. They go into new epochs, so that two copies of one replica do not write to
+   * the same log.
+   */
   readonly epochSeed?: number | undefined;
   /** Whether to accept a new log from this author. By default all authors are accepted. */
   readonly admits?: (name: LogName) => boolean;
@@ -74,8 +83,8 @@ export interface HeldOperations {
   readonly log: LogName;
   readonly count: number;
   /**
-   * `early` means that the timestamp is in the future. `withheld` means that a payload is missing although no authorized erasure
-   * covers it.
+   * `early` means that the timestamp is in the future, or that the operation waits for the next step. `withheld` means that a
+   * payload is missing although no authorized erasure covers it.
    */
   readonly reason: 'early' | 'withheld';
 }
@@ -94,6 +103,7 @@ export class Scope {
   readonly hash: Uint8Array;
   readonly logs: Log[] = [];
   readonly fold: Fold;
+  /** A sketch of the logs' heads (their latest signed hashes), which a sync compares. */
   readonly heads: RibltSketch;
   /** By log, the proof of its earliest known fork. */
   readonly forks: Map<Log, Uint8Array> = new Map();
@@ -175,8 +185,9 @@ export class Scope {
   }
 
   /**
-   * Verifies and applies a segment atomically. Operations that the replica already has are compared, and a mismatch freezes the
-   * log. `stored` means that the segment comes from trusted storage, which skips the admission and quota checks.
+   * Verifies and applies a segment atomically. Operations that the replica already has are compared with its own, and a mismatch
+   * is a fork, which freezes the log. `stored` means that the segment comes from trusted storage, which skips the admission and
+   * quota checks.
    */
   take(segment: Segment, now: number, stored = false): TakeResult {
     const known = this.log(segment.name);
@@ -209,6 +220,7 @@ export class Scope {
     this.declined.delete(log.tag);
     addUsage(log.usage, segment.count - overlap, segment.bytes.length);
     if (known === null) this.#addLog(log);
+    // Give each log that the segment mentions for the first time its reference number in this log.
     for (const name of appended.names) {
       // A 33-byte reference to an unknown log allocates about 4 kB, so it is charged to the author's quota.
       if (this.log(name) === null) log.usage.invented += 1;
@@ -254,7 +266,10 @@ export class Scope {
     );
   }
 
-  /** Applies new results of `options.limit`. Takes O(logs) time, and starts a refold if an applied operation became invalid. */
+  /**
+   * Asks `options.limit` again how many operations of each log are valid, after a change of membership. Takes O(logs) time, and
+   * starts a refold (a rebuild of the state) if an applied operation became invalid.
+   */
   relimit(now: number): void {
     let hasInvalidated = false;
     for (const log of this.logs) {
@@ -282,6 +297,7 @@ export class Scope {
   /** Starts a refold, which rebuilds the state from the beginning of every log. */
   startRefold(): void {
     this.#refoldSteps = this.fold.refold();
+    // Queues nothing, but records that all readable entries must be derived again if the host crashes during the refold.
     this.fold.backlog?.enqueueAll([]);
     if (this.options.stepwise !== true) this.refold(Infinity);
   }
@@ -325,7 +341,10 @@ export class Scope {
     return log;
   }
 
-  /** Updates the log's element in the sketch of heads to match its signed length. */
+  /**
+   * Replaces the log's element in the sketch of heads. The element is the first half of the log's id (`low`), and a salted hash
+   * of the chain value at its signed length.
+   */
   updateHead(log: Log): void {
     if (log.headKnown) this.heads.remove(log.headLow, log.headHigh);
     const { salt } = this.options;
@@ -352,8 +371,8 @@ export class Scope {
   }
 
   /**
-   * Marks an erase operation's targets before it is applied. Otherwise a target that arrived without its payload would block its
-   * log, which may be the log with the erase.
+   * Marks an erase operation's targets as `erasing` as soon as it arrives, before it is applied. A stripped operation without
+   * that mark blocks its log as `withheld`. If the erase operation comes later in the same log, it would never be applied.
    */
   #markEraseTargets(log: Log, sequence: number): void {
     const operation = this.#operation;

@@ -1,11 +1,13 @@
 /**
  * The part of the memory actor that lets one agent share memories with another, optionally redacted. The recipient gets an offer.
- * If it accepts, each memory becomes one of its own, which records the origin and has at most the authority that the recipient
- * grants. Memories in a region-restricted scope cannot be shared.
+ * If the recipient accepts, each memory is copied into its own scope. The copy records its origin, and its authority (the cap on
+ * its confidence) is at most the trust that the recipient grants. Memories in a region-restricted scope cannot be shared.
  *
  * A memory that is withdrawn or erased before acceptance is removed from the offer. Each memory is therefore sent in its own
- * message, which can be revoked while it is undelivered. An erasure also reaches accepted copies: its notice is repeated until
- * the recipient confirms it.
+ * message, which can be revoked while it is undelivered. An erasure also reaches accepted copies: the sender repeats an erasure
+ * notice until the recipient confirms it.
+ *
+ * Withdrawals, erasure notices and confirmations are all sent as a `SharedEvent` without memories, with the ids in `gone`.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Millis } from '../../../core/kernel/index.ts';
@@ -18,12 +20,13 @@ import type { ScopeRegistry } from './scope-registry.ts';
 import { unknownHostMessage } from './direct-messages.ts';
 
 export const SHARE_TABLE = 'share';
-/** By memory and share, where a copy was sent. */
+/** The table of `SentCopy` records, which say to whom each memory was sent, by memory id and share id. */
 const SENT_COPIES_TABLE = 'given';
 /** The prefix of the timers that repeat an erasure notice. */
 const NOTICE_TIMER = 'given ';
 const OFFER_TTL_MS: Millis = 7 * 86_400_000;
-const NOTICE_EVERY: Millis = 12 * 3_600_000; // a message expires after a day at most
+// How often an unconfirmed notice is sent again, because an undelivered message expires after a day at most.
+const NOTICE_EVERY: Millis = 12 * 3_600_000;
 /** Erasure notices and confirmations are sent as shares with these ids, which hosts of earlier releases ignore. */
 const [ERASED, CONFIRMED] = ['erased', 'erasure-confirmed'];
 const OFFERS_MAX = 1024; // beyond this, the sender is told to retry later
@@ -35,7 +38,10 @@ export type Offer = Data<typeof memory.SharedEvent>;
 type SentCopy = Pick<Offer, 'share' | 'from' | 'with'> & {
   readonly id: string;
   readonly audience: string;
-  /** If true, deleting the memory sends no withdrawal of the offer. */
+  /**
+   * If true, deleting the memory does not withdraw it from the offer. It is set once a withdrawal was sent, and for short-lived
+   * memories.
+   */
   readonly isFinal?: boolean;
   /** When the notice of its erasure was last sent. */
   readonly noticeAt?: Millis;
@@ -93,6 +99,7 @@ export class Shares implements MemoryPart {
       if (sent.isFinal !== true) this.#withdraw(sent, turn);
   }
 
+  /** Tells every recipient of a memory that it was erased, and returns those recipients. */
   #onErased(id: string, turn: Turn): readonly string[] {
     const all = this.#sentCopies.get(id) ?? [];
     for (const sent of all) if (sent.noticeAt === undefined) this.#sendNotice(this.#withdraw(sent, turn), turn);
@@ -181,6 +188,7 @@ export class Shares implements MemoryPart {
     return { ok: true, id: share };
   }
 
+  /** Handles a `SharedEvent`: applies a withdrawal, notice or confirmation, or else adds its memories to the pending offer. */
   #onOffer(offer: Offer, incoming: MessageTurn): memory.MemoryAnswer {
     const { envelope, now, out } = incoming;
     const { source } = envelope;
@@ -211,7 +219,8 @@ export class Shares implements MemoryPart {
       if (offer.from === from && offer.engrams.some(({ id }) => ids.includes(id))) this.#removeFromOffer(key, ids, out);
     }
     for (const id of ids) this.#entries.erasures.eraseAccepted(from, id, incoming);
-    // Request a scrub, because the write-ahead log may still contain an expired offer.
+    // Ask for deleted data to be scrubbed from the database files, because the write-ahead log may still contain an expired
+    // offer.
     out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers');
     out.send({ contract: memory.SharedEvent, data: notice(CONFIRMED, to, from, ids), audience: envelope.source, subject: from });
   }

@@ -1,7 +1,10 @@
 /**
- * Sends snapshots of memory scopes to peers, and fetches and merges theirs. A replica needs a snapshot when a peer has compacted
- * operations that it lacks. The receiver requests one part at a time, and retries a lost one. It stores the parts as they arrive,
- * so that an interrupted transfer resumes, even after a restart.
+ * Sends snapshots of memory scopes to peers, and fetches and merges theirs. A snapshot has the compacted part of each log of a
+ * scope. A replica needs one when a peer has compacted operations that the replica lacks.
+ *
+ * The receiver requests one part at a time, and requests a lost part again. It stores the parts as they arrive, so that an
+ * interrupted transfer resumes, even after a restart. The merge builds a new copy of the scope (its next generation) over several
+ * turns, and that copy then replaces the scope.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -15,7 +18,8 @@ export const SNAPSHOT_TABLE = 'snapshot';
 const TICK: Millis = 2000; // the timer interval, and the shortest timeout for a part
 const WAIT_MAX: Millis = 16_000;
 const PEER_TIMEOUT_MS: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
-const ATTEMPTS_MAX = 3; // the parts do not fit together if the peer compacted or erased between two of them
+// Downloads before giving up; the parts do not fit together if the peer compacted or erased during the transfer.
+const ATTEMPTS_MAX = 3;
 const MERGE_STEP = 400; // the work per turn, in units of one applied operation
 
 /** A snapshot transfer between this host and a peer. */
@@ -55,6 +59,7 @@ interface Upload {
   askedAt: Millis;
   bytes: number;
   steps: number;
+  /** Whether the last part has been sent. */
   complete: boolean;
 }
 
@@ -62,10 +67,14 @@ interface Download {
   readonly peer: string;
   readonly parts: Uint8Array[];
   readonly attempt: number;
-  /** `Scope.erasures` when the download began. If that changes, the stored parts may contain erased text. */
+  /**
+   * The scope's count of erase operations when the download began. If the count changes, the stored parts may contain erased
+   * text.
+   */
   readonly erasures: number;
   /** How many parts are in the store. */
   stored: number;
+  /** Whether the download continues from parts that arrived before a pause or a restart. */
   resumed: boolean;
   /**
    * The outstanding request: when it was sent, when the peer last answered, and the retry timeout. Null while the download is
@@ -92,7 +101,7 @@ export class SnapshotTransfers {
   readonly #uploads: Map<string, Upload> = new Map();
   /** By scope. A scope has only one download at a time. */
   readonly #downloads: Map<string, Download> = new Map();
-  /** By peer and scope, the last snapshot that was rejected or added nothing. */
+  /** By peer and scope, when the last snapshot was rejected or added nothing. `refusal` is null if it only added nothing. */
   readonly #unhelpful: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
   #ticking = false;
 
@@ -167,8 +176,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Called when the scope changes. After an erasure, it deletes the stored parts. A running download continues without storing
-   * any more.
+   * Called when the scope changes. If a memory was erased since the download began, the stored parts are deleted, because they
+   * may contain its text. A running download continues in RAM only.
    */
   onScopeChanged(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
@@ -196,7 +205,8 @@ export class SnapshotTransfers {
     upload.askedAt = incoming.now;
     upload.steps += 1;
     if (bytes.length > 0) upload.bytes = part * PART_BYTES + bytes.length;
-    const of = part + (last ? 1 : 2); // the total is known only at the last part, so claim one more until then
+    // `of` is the number of parts, which is known only at the last part; until then, report that one more follows.
+    const of = part + (last ? 1 : 2);
     const data = { scope: name, part, of, bytes: base64(bytes) };
     incoming.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
     this.#listener.carried(peer, 'sent', bytes.length, incoming);
@@ -243,6 +253,7 @@ export class SnapshotTransfers {
     return null;
   }
 
+  /** Continues a merge, or handles the periodic timer: drops idle uploads, and retries or pauses unanswered downloads. */
   timer(key: string, turn: Turn): void {
     if (key !== this.#timer) return this.#continueMerge(key.slice(`${this.#timer}/merge/`.length), key, turn);
     this.#ticking = false;
@@ -336,7 +347,7 @@ export class SnapshotTransfers {
     this.#listener.counted(peer, name, 'received', operationsIn(next.scope) - operationsIn(older));
     this.#listener.onScopeReplaced(peer, name, turn.at);
     this.#deleteStoredParts(name, download, turn.at);
-    if (erased) this.#scrub(name, turn.at); // in case the host stops before the end
+    if (erased) this.#scrub(name, turn.at); // scrub now as well as below, in case the host stops before the cleanup ends
     for (const _ of this.#scopes.cleanUpReplaced(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
     if (erased) {
       while (next.hasStaleEntries) yield MERGE_STEP; // wait until the erased memories' entries are gone too
@@ -364,7 +375,7 @@ export class SnapshotTransfers {
     download.stored = 0;
   }
 
-  /** Asks the owner of the store to remove deleted records from its files. */
+  /** Asks for deleted records to be scrubbed from the database files, by writing a record to `ERASED_TABLE`. */
   #scrub(name: string, { out }: Turn): void {
     out.put(memory.ERASED_TABLE, hex(this.#scopes.get(name)!.scope.hash.subarray(0, 8)), name);
   }
@@ -378,8 +389,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Returns the maximum size of a snapshot. The quota is per author. A compacted row takes up to 32 bytes more than its
-   * operation, and an author may exceed the quota to erase.
+   * Returns the maximum size of a snapshot, from the quota per author and the number of authors. A compacted operation takes up
+   * to 32 bytes more than the original. The total is doubled because an author may exceed its quota in order to erase.
    */
   #bytesMax(name: string): number {
     const { replicas, authors = [], members, former } = this.#scopes.settings(name);
