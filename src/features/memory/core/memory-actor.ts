@@ -251,7 +251,8 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     const all = [...records, ...(cold?.records ?? [])];
     const stored = this.#stored ?? inMemoryRecordSource(all);
     this.#scopes.now = now;
-    // The watched memories are the few that the parts need at startup, such as federation membership and verifications.
+    // The watched memories are those that the parts need at startup: copies, expiring notes, federation entries and trust
+    // evidence.
     const watched = this.#scopes.load(all, stored, cold);
     this.#deferred.drain(out);
     const table = memory.ENGRAM_TABLE;

@@ -317,7 +317,7 @@ export class PeerSync implements MemoryPart {
 
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
-      // Nothing is lost here: a memory that is too large for one message is rejected when it is learned.
+      // No single memory causes this: one that is too large for a message is rejected when it is learned.
       if (bytes.length > MESSAGE_BYTES_MAX) continue;
       this.countTraffic(peer, 'sent', bytes.length, out);
       out.send({
