@@ -433,9 +433,9 @@ export class Log implements FoldedLog {
       base: mark.length,
       length: mark.length,
       folded: mark.length,
-      settled: mark.length,
+      agreedLength: mark.length,
       chain: mark.chain.slice(),
-    });
+    } satisfies Partial<Log>);
     this.#changed.add(this);
     return true;
   }
@@ -506,8 +506,8 @@ export class Log implements FoldedLog {
       keptMasks: masks,
       keptNames: this.keptNames + names,
       base: at,
-      settled: Math.max(at, this.agreedLength),
-    });
+      agreedLength: Math.max(at, this.agreedLength),
+    } satisfies Partial<Log>);
     this.#changed.add(this);
   }
 
