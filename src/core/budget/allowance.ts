@@ -6,20 +6,30 @@
 import { estimateFlag } from '../kernel/cost-estimate.ts';
 import type { work } from '../contracts/index.ts';
 
-/** The fields needed from the spender, which is a run or the programs of a mesh. */
+/**
+ * Whoever the limits apply to: a run, or the agent programs of a mesh. `used` is the cost and tokens so far for each agent, and
+ * `spent` is the total cost so far. In `spec.limits`, `each` limits one attempt, `agents` limits all attempts of a named agent,
+ * and `all` and `costMax` limit the whole run.
+ */
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
 type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
   Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
-/** The fields needed from a task. */
+/**
+ * The fields needed from a task. `reviewer` is set while the run's reviewer, an agent that reads each diff, has the task's change
+ * to review.
+ */
 export interface TaskUsage {
   readonly state: work.TaskState;
   readonly reviewer?: work.TaskRecord['reviewer'];
   readonly attempts: readonly Spent[];
 }
 
-/** The first cost or token limit that is exhausted for this agent or for the run, or null if the agent may start. */
+/**
+ * The first cost or token limit that is exhausted for this agent or for the run, or null if the agent may start. A `work.Over`
+ * describes an exceeded limit: whose it is (`scope` and `who`), the resource (`what`), and the amounts `used` and `max`.
+ */
 export function findExhaustedLimit(run: Spender, agent: string): work.Over | null {
   const { limits } = run.spec;
   const used = run.used ?? {};
@@ -28,32 +38,38 @@ export function findExhaustedLimit(run: Spender, agent: string): work.Over | nul
   return over('agent', agent, own, used[agent] ?? NO_USAGE) ?? over('run', run.spec.run, limits.all, all);
 }
 
-/** Returns the agent's time limit if it has expired in this session, and otherwise null. */
+/**
+ * Returns the agent's time limit if it has expired in this session, and otherwise null. The session began at
+ * `deadline - limits.wallTime`.
+ */
 export function findExhaustedTime({ deadline, spec: { limits } }: work.RunRecord, agent: string, now: number): work.Over | null {
   const max = limits.agents?.find(({ name }) => name === agent)?.wallTime;
   if (max === undefined || now < deadline - limits.wallTime + max) return null;
   return { scope: 'agent', who: agent, what: 'wallTime', used: max, max };
 }
 
+/**
+ * The answer to whether another attempt may start: now (`go`), later (`wait`), or not at all because a limit is reached (`over`).
+ */
 export type Allotment =
   /** The attempt may start, with `budget` reserved for it until it ends. Null if there is no cost limit. */
   | { readonly kind: 'go'; readonly budget: number | null }
-  /** Running attempts have reserved the remainder, and may release some when they end. */
+  /** Running attempts have reserved the rest of the limit, and may release some of it when they end. */
   | { readonly kind: 'wait' }
   | { readonly kind: 'over'; readonly over: work.Over };
 
 const CENT = 10_000;
 const COST_HEADROOM = 2; // an attempt may cost this many times the most expensive one so far
 /**
- * Agent programs with these output formats are given their budget and stop when they reach it. Others only report their cost
- * afterwards.
+ * Agent programs with these output formats (`AgentSpec.usage`) are given their budget and stop when they reach it. Other programs
+ * only report their cost afterwards.
  */
 const SELF_LIMITING_FORMATS: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
 
 /**
- * Reserves the budget for one more attempt of this agent. An agent that reports no cost is charged its declared price. Otherwise
- * it gets an equal share of the remainder among the `slots` attempts that may start now, but at least twice its most expensive
- * attempt so far, even if fewer can then run at once.
+ * Reserves the budget for one more attempt of this agent. An agent that reports no cost is charged its declared price. Any other
+ * agent gets an equal share of the unreserved remainder, which is divided among the `slots` attempts that may start now. That
+ * share is raised to twice the cost of the agent's most expensive attempt so far, even if fewer attempts can then run at once.
  *
  * Set `isReviewer` for the run's reviewer, which may have the same name as another agent.
  */
@@ -64,6 +80,7 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
   const { attemptPrice = null, usage = 'none' } = (isReviewer ? run.spec.reviewer : agentNamed(run.spec, agent)) ?? {};
   const price = usage === 'none' ? attemptPrice : null;
   let [reservedByAgent, reservedByAll, highestCost, lowestCost] = [0, 0, attemptPrice ?? 0, Infinity];
+  // Add up the budgets that running attempts and reviews have reserved, and find this agent's highest and lowest cost so far.
   for (const { state, attempts, reviewer } of tasks) {
     reservedByAll += reviewer?.budget ?? 0;
     if (run.spec.reviewer?.name === agent) reservedByAgent += reviewer?.budget ?? 0;
@@ -84,9 +101,9 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
     { scope: 'agent', who: agent, max: own, used: run.used?.[agent]?.cost ?? 0, held: reservedByAgent },
     { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: reservedByAll },
   ] as const;
-  const smallest = usage === 'claude-stream-json' ? CENT : 1; // its budget flag takes whole cents
-  // The smallest useful budget. An agent that stops at its budget needs the cost of its cheapest attempt to finish anything. One
-  // that cannot stop needs the cost of its most expensive attempt, or it might overspend.
+  const smallest = usage === 'claude-stream-json' ? CENT : 1; // Claude Code's budget flag takes whole cents
+  // The smallest useful budget. An agent that stops at its budget needs the cost of its cheapest attempt to finish anything. An
+  // agent that cannot stop needs the cost of its most expensive attempt, or it might overspend.
   const minimumBudget =
     price ??
     (!SELF_LIMITING_FORMATS.includes(usage) ? Math.max(1, highestCost) : lowestCost === Infinity ? smallest : lowestCost);
@@ -148,7 +165,9 @@ function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | 
 
 /**
  * Describes an exceeded limit and how to continue. For example: `agent claude used 5.2 M tokens, and 5 M is the limit for all of
- * its attempts; continue with skein resume 12 --limit claude.tokens=10M`.
+ * its attempts; continue with skein resume 12 --limit
+ * claude.tokens=10M`. In the last argument, `all` is the wording for the whole spender, and `again` is the command that continues
+ * its work.
  */
 export function formatExceededLimit(
   { scope, who, what, used, max, share }: work.Over,
@@ -165,7 +184,7 @@ export function formatExceededLimit(
   const flag = scope === 'run' && what === 'cost' ? '--max-cost ' : `--limit ${key}.${what === 'wallTime' ? 'minutes' : what}=`;
   const limit =
     what === 'cost' || what === 'wallTime' ? formatAmount(max, what) : `${abbreviate(max)}${what === 'memory' ? 'B' : ''}`;
-  // Raising a limit asks for confirmation, and a command that is copied from a log has no terminal to ask on.
+  // `--yes` is added because `skein resume` asks before it raises a limit, and the command may be run without a terminal.
   const raised = `${flag}${doubledLimit(max, what)}${all === 'the run' ? ' --yes' : ''}`;
   if (used < max)
     return `${subject} has ${formatAmount(max - used, what)} left of ${limit}, too little for one more attempt; continue with ${again} ${raised}`;

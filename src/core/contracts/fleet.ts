@@ -2,9 +2,12 @@
  * The message contracts and stored records of shards, the long-lived processes that negotiate work with each other. Their types
  * keep the prefix `fleet.` for compatibility.
  *
- * Five messages form the protocol: a shard broadcasts a *need*, others reply with an *offer*, it sends one of them a *request*, a
- * *handoff* passes work on, and a *delta* replicates the state of a shared entity. The rest are heartbeats, outcomes, and
- * commands from an application to its own shard.
+ * Five messages form the protocol: a shard broadcasts a *need*, other shards reply with an *offer*, the first shard sends one of
+ * them a *request*, a *handoff* passes work on, and a *delta* replicates a change to an *entity*, which is a record that all
+ * shards share. The rest are heartbeats, outcomes, and commands from an application to its own shard.
+ *
+ * The shard that accepts a request *holds* it under a lease. One shard leads the *scaling loop*, which starts and retires shards
+ * according to load. `closed` makes a schema reject unknown fields.
  */
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
@@ -29,6 +32,7 @@ export const Capability = Type.String({ pattern: CAPABILITY.source });
 export const SHARD_KINDS = ['domain', 'geographic', 'workload', 'swat', 'replica'] as const;
 export type ShardKind = (typeof SHARD_KINDS)[number];
 export type ShardStatus = 'starting' | 'active' | 'overloaded' | 'retiring' | 'ended';
+/** Why a shard takes no work: a halt covers it, or it is on `standby` because another shard holds its `role` (see `Shard`). */
 export type Pause = 'halted' | 'standby';
 export type Mode = 'active' | Pause;
 export type Urgency = 'low' | 'medium' | 'high' | 'critical';
@@ -139,17 +143,23 @@ const Shard = Type.Object(
     /** The shard that this one was started to relieve. */
     origin: Type.Optional(Identity),
     /**
-     * A checksum of the sender's entity updates that are still current. A peer that computes a different value sets `missed` to
-     * have them resent.
+     * A checksum of the sender's entity updates that are still current. A peer that computes a different checksum sets `missed`
+     * in its own heartbeat, to have the updates resent.
      */
     words: Count,
     missed: Type.Optional(Type.Literal(true)),
     since: Time,
-    /** Why it takes no work at present. Requests that no other shard can serve wait for it. */
+    /** Why the shard takes no work at present. Requests that no other shard can serve wait for this shard. */
     paused: Type.Optional(Type.Unsafe<Pause>(Type.Enum(['halted', 'standby']))),
-    /** Among the shards with the same role, only the holder of the role's lease takes work. */
+    /**
+     * A name that makes shards alternatives to each other. Among the shards with the same role, only the holder of the role's
+     * lease takes work.
+     */
     role: Type.Optional(Key),
-    /** How much later than usual its next heartbeat may come. Absent: it expects every peer to send at the usual rate. */
+    /**
+     * How much later than usual the shard's next heartbeat may come. If this is absent, the shard expects every peer to send
+     * heartbeats at the usual rate.
+     */
     quiet_ms: Type.Optional(Span),
     /** Asks for a heartbeat in reply. */
     ping: Type.Optional(Type.Literal(true)),
@@ -166,7 +176,10 @@ const Outcome = Type.Object(
     status: Type.Unsafe<'done' | 'failed' | 'refused'>(Type.Enum(['done', 'failed', 'refused'])),
     result: Type.Optional(Value),
     detail: Type.Optional(Type.String({ maxLength: 4096 })),
-    /** Repeating the request is pointless: the handler rejected it (`failed`), or this shard denies access (`refused`). */
+    /**
+     * Set if repeating the request is pointless, because the handler rejected the request (status `failed`) or this shard denies
+     * access (status `refused`).
+     */
     final: Type.Optional(Type.Literal(true)),
   },
   closed,
@@ -182,7 +195,8 @@ const Start = Type.Object(
 );
 export type StartCall = Static<typeof Start> & { readonly reason: string };
 /**
- * A scaling command to one shard from the leader of the scaling loop. If two shards claim to lead, the lower `token` is ignored.
+ * A scaling command to one shard from the leader of the scaling loop. `token` is the fencing token of the leader's lease: if two
+ * shards claim to lead, the commands with the lower token are ignored.
  */
 const Steer = Type.Object(
   {
@@ -195,7 +209,7 @@ const Steer = Type.Object(
   },
   closed,
 );
-/** Tells a shard, from its own application, whether it holds the lease of the scaling loop under this token. */
+/** An application tells its own shard whether the shard now leads the scaling loop (`leads`), and with which fencing token. */
 const Lead = Type.Object({ token: Count, leads: Type.Boolean() }, closed);
 /** An application asks its own shard to assign work to the most suitable shard. The reply is the request's `{ id }`. */
 const Ask = Type.Object(
@@ -219,9 +233,12 @@ const Share = Type.Object(
 /** An application retires its shard, which returns the work that it holds and passes its open requests to another shard. */
 const Retire = Type.Object({ reason: ShortText }, closed);
 
-/** From a shard's own program: whether a halt covers it, and whether it holds its role. */
+/** An application tells its own shard whether to take work (`active`), or why not (see `Pause`). */
 const SetMode = Type.Object({ mode: Type.Unsafe<Mode>(Type.Enum(['active', 'halted', 'standby'])) }, closed);
-/** Without `fence`: from a program to its own shard. With it: from that shard to the one that holds the request. */
+/**
+ * Cancels a request. An application sends this to its own shard without `fence`. That shard then sends it, with the request's
+ * fencing token, to the shard that holds the request.
+ */
 const Cancel = Type.Object({ request_id: Key, fence: Type.Optional(Count) }, closed);
 
 export const OfferEvent: Contract<Static<typeof Offer>> = builtInContract('fleet.event.offer.v1', Offer, {
@@ -304,6 +321,7 @@ export interface WorkCall {
 /** Why a request ended without a result. */
 export type FailureCode = 'failed' | 'rejected' | 'denied' | 'timeout' | 'halted' | 'cancelled';
 
+/** How a request ended. `by` is the shard that did the work. */
 export type NeedEnd =
   | { readonly status: 'done'; readonly by: string; readonly result: string }
   /** The request failed. `detail` gives the reason and the shards that were tried. */
@@ -333,9 +351,12 @@ export interface FieldWrite {
 }
 /** A field of an entity, as a multi-value register. */
 export interface Field {
-  /** The current values. There are several after concurrent writes. */
+  /** The field's current values. There are several after concurrent writes. */
   readonly said: readonly FieldWrite[];
-  /** The field's version vector: each shard's latest version that this replica received or that a received write had seen. */
+  /**
+   * The field's version vector. For each shard, it has the latest version that this replica knows of, either from that shard's
+   * own write or from the `seen` of another write.
+   */
   readonly past: Readonly<Record<string, number>>;
 }
 export interface EntityRecord {

@@ -33,8 +33,8 @@ const Decide = Type.Object(
 );
 export type Decide = Static<typeof Decide>;
 /**
- * An operator promotes or rolls back an agent's canary, overriding the statistics. `edition` is the version that the operator
- * reviewed.
+ * An operator promotes or rolls back an agent's canary, overriding the automatic comparison with the current version. `edition`
+ * is the version that the operator reviewed.
  */
 export const DecideIntent: Contract<Decide> = builtInContract('flow.intent.decide.v1', Decide);
 
@@ -43,7 +43,10 @@ const TakeAny = Type.Object({ type: ShortText, data: Type.Unknown() }, closed);
 export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = builtInContract('flow.intent.take.v2', TakeAny);
 
 const Report = Type.Object({ requests: Type.Array(Document) }, closed);
-/** Requests of running handlers, as the journals of earlier releases have them. Handlers now send a local input. */
+/**
+ * Carries what running handlers ask of the flow, such as storing the result of a step. Only the journals of earlier releases
+ * contain it, because handlers now reach the flow without a message.
+ */
 export const ReportIntent: Contract<Static<typeof Report>> = builtInContract('flow.intent.report.v1', Report, {
   durability: 'ephemeral',
 });
@@ -68,7 +71,8 @@ export const StopIntent: Contract<Static<typeof Look>> = builtInContract('flow.i
 const Count = Type.Integer({ minimum: 0 });
 const Transfers = Type.Object({ from: Count, first: Count, transfers: Type.Array(Document) }, closed);
 /**
- * Messages from another partition of the fleet. The actor deduplicates them by sequence number, so no idempotency key is stored.
+ * A batch of messages (`transfers`) from the partition `from`, numbered consecutively from `first`. The receiver deduplicates
+ * them by these numbers, so no idempotency key is stored.
  */
 export const TransferIntent: Contract<Static<typeof Transfers>> = builtInContract('flow.intent.transfer.v1', Transfers, {
   durability: 'ephemeral',
@@ -76,7 +80,10 @@ export const TransferIntent: Contract<Static<typeof Transfers>> = builtInContrac
 
 const Transferred = Type.Object({ to: Count, upTo: Count, congested: Type.Array(ShortText) }, closed);
 export type Transferred = Static<typeof Transferred>;
-/** Another partition has committed the transfers up to this number. */
+/**
+ * The reply to `TransferIntent`: the partition `to` has committed the transfers up to the number `upTo`. `congested` lists its
+ * agents whose queues are full.
+ */
 export const TransferredIntent: Contract<Transferred> = builtInContract('flow.intent.transferred.v1', Transferred, {
   durability: 'ephemeral',
 });

@@ -1,6 +1,8 @@
 /**
  * The contracts and record types of a host itself: acknowledgements of durable messages, operator commands for dead letters,
- * moving agents between hosts, and breach reports.
+ * moving agents between hosts, and reports of safety violations (*breaches*).
+ *
+ * The *directory* maps each agent to its current host. A *directory epoch* is a number that increases whenever an agent moves.
  */
 import type { Static } from 'typebox';
 import type { Id } from '../kernel/index.ts';
@@ -27,8 +29,8 @@ export const Acknowledgement = Type.Object(
     /** The actor's result as canonical JSON, or null if there is none. */
     result: Type.Union([Type.Null(), Type.String({ maxLength: RESULT_CHARS_MAX })]),
     /**
-     * For the refusal `moved`: the directory epoch under which the message was sent, so that the sender can ignore a refusal of
-     * an earlier copy.
+     * For the refusal `moved`: the directory epoch under which the message was sent. A sender that has already resent the message
+     * under a newer epoch ignores the refusal.
      */
     epoch: Type.Optional(Type.Integer({ minimum: 0 })),
   },
@@ -54,12 +56,16 @@ const LetterKey = Type.Object({ key: Type.String({ minLength: 1, maxLength: 1024
  */
 export const RetryDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.retry-dead-letter.v1', LetterKey);
 const Restart = Type.Object({ ...LetterKey.properties, from: Type.String({ maxLength: 200 }) }, closed);
-/** Like `RetryDead`, but repeats work: from the step of this name, or from the start if it is empty. */
+/**
+ * Like `RetryDead`, but also repeats finished steps of the handler: from the step that `from` names, or from the start if `from`
+ * is empty.
+ */
 export const RestartDead: Contract<Static<typeof Restart>> = builtInContract('host.intent.restart-dead-letter.v1', Restart);
 
 /** The `from` of `RestartDead` reaches the actor in the envelope's `session`, after this prefix. */
 export const RESTART_PREFIX = 'from:';
 
+/** The `from` of the `RestartDead` that resubmitted this message, or undefined if the message was not restarted. */
 export function retriedFrom({ session }: Envelope): string | undefined {
   return session.startsWith(RESTART_PREFIX) ? session.slice(RESTART_PREFIX.length) : undefined;
 }
@@ -152,19 +158,23 @@ export interface DeadLetter extends Diagnosis {
   readonly bytes: string | null;
   /** The key that orders it among the messages to the same peer, or null if it is unordered. */
   readonly order: string | null;
+  /** True if the message's contract requires an approval from the policy gate. */
   readonly gated: boolean;
   /** An operator requested a retry while the host was down. The host resubmits the message when it starts. */
   readonly retry?: true;
-  /** With `retry`: the `from` of `RestartDead`. */
+  /** Only with `retry`: the step from which to repeat work, as in the `from` of `RestartDead`. */
   readonly retryFrom?: string;
 }
 
-/** Whether a retry is sure to repeat no finished step. */
+/**
+ * Whether a retry is sure to repeat no finished step. The inherited field `resume` is present if the message's steps were kept,
+ * and its `isMismatch` is set if they no longer matched the handler's code.
+ */
 export function resumes({ resume }: DeadLetter): boolean {
   return resume !== undefined && resume.isMismatch === undefined;
 }
 
-/** The id of a dead letter's message, which is also the causation of its ledger entries. Null for a timer. */
+/** The id of a dead letter's message, which the letter's ledger entries name as their cause. Null for a timer. */
 export function letterMessageId({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>): Id | null {
   return kind === 'timer' ? null : (key.slice(kind.length + 1) as Id);
 }

@@ -5,7 +5,10 @@
 
 /** The identity and current version of a store. */
 export interface RowsHead {
-  /** Random, chosen by the first write, so that a store that was emptied is recognized. Empty until then. */
+  /**
+   * A random id that the first write chooses, so that a replica can tell when the store was emptied. It is '' before the first
+   * write.
+   */
   readonly id: string;
   /** The version of the row that was written last. */
   readonly version: number;
@@ -32,7 +35,10 @@ export interface RowsWrite {
   /** The version that the store must have, or null for any version. */
   readonly version: number | null;
   readonly rows: readonly RowWrite[];
-  /** Keys that must not be claimed yet, and their values. A claim is permanent. */
+  /**
+   * Names to reserve with this write, each with a value. The write requires that none of them is reserved yet, and a reservation
+   * is permanent.
+   */
   readonly claims: ReadonlyMap<string, string>;
 }
 

@@ -2,8 +2,9 @@
  * The contracts and records of the `memory` actor: storing and recalling memories, conflicts, sharing, replication, and
  * federations (groups of agents that share scopes). Stored names call a memory an *engram*, and `sealed` means encrypted.
  *
- * Confidence, authority and trust are in thousandths, and times in ms. The acting agent is always the envelope's source, never a
- * field of the message.
+ * Three numbers, all in thousandths, rate a memory. *Confidence* is how sure its author is. *Authority* is the upper limit on
+ * that confidence. *Trust* is the weight that a reader gives to the author. Times are in ms. The acting agent is always the
+ * envelope's source, never a field of the message.
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -19,14 +20,18 @@ export const ENGRAM_TABLE = 'engram';
  */
 export const ERASED_TABLE = 'erased';
 
+/**
+ * `instant`: a short-lived note. `episodic`: an *episode*, which is a sequence of events. `semantic`: a fact. `procedural`: a
+ * *skill*, which describes how to do something.
+ */
 const MEMORY_TYPES = ['instant', 'episodic', 'semantic', 'procedural'] as const;
 export type MemoryType = (typeof MEMORY_TYPES)[number];
 const MemoryType = Type.Unsafe<MemoryType>(Type.Enum([...MEMORY_TYPES]));
 
 /**
  * How a memory is known. `verified`: an independent check confirmed it. `observed`: the author saw it. `inferred`: it follows
- * from its sources. `reported`: a third party stated it. `assumed`: there is no evidence yet. Being contested is not a status,
- * and is determined when the memory is read.
+ * from its sources. `reported`: a third party stated it. `assumed`: there is no evidence yet. Whether a memory has conflicting
+ * values (`contested`) is not a status, and is determined when the memory is read.
  */
 const STATUSES = ['verified', 'observed', 'inferred', 'reported', 'assumed'] as const;
 export type EpistemicStatus = (typeof STATUSES)[number];
@@ -50,7 +55,8 @@ const Bytes = (maxLength: number) => Type.String({ maxLength, pattern: '^[A-Za-z
 /** A collaboratively edited document, as a base64 Yjs update. */
 const Document = Type.Optional(Bytes(131_072));
 /**
- * Terms for best-effort notifications to running agents. The underlying data is in records, so nothing is lost if one is missed.
+ * Delivery options for best-effort notifications to running agents. The underlying data is in records, so nothing is lost if a
+ * notification is missed.
  */
 const notificationTerms = { durability: 'ephemeral', journal: 'window' } as const;
 /** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
@@ -68,14 +74,17 @@ export interface EngramRecord {
   readonly relation: string | null;
   readonly object: string | null;
   readonly tags: readonly string[];
-  /** The author, as attested by its host. It is `key/<16 digits>` if the signing key may not act for the author that it names. */
+  /**
+   * The author, as confirmed by the signature of the author's host. If the signing key may not act for the author that the
+   * operation names, this identifies the key instead, as `key/<16 digits>`.
+   */
   readonly author: string;
   readonly status: EpistemicStatus;
   /**
    * The confidence that the author asserted, capped by `authority`. The effective confidence for a reader is computed on recall.
    */
   readonly confidence: number;
-  /** Never higher than the authority of any of its sources. */
+  /** The upper limit on `confidence`. It is never higher than the authority of any memory in `sources`. */
   readonly authority: number;
   readonly at: number;
   readonly changed: number;
@@ -88,7 +97,9 @@ export interface EngramRecord {
   readonly contested: boolean;
   readonly values: readonly string[];
   readonly archived: boolean;
-  /** True for a memory in the `universal` scope that has not been certified yet. */
+  /**
+   * True for a memory in the `universal` scope that is still a proposal, because it has not been certified for that scope yet.
+   */
   readonly proposed: boolean;
   /** The memory that it was copied from, as `<scope>#<id>`. */
   readonly origin: string | null;
@@ -134,6 +145,7 @@ const Learn = Type.Object(
   },
   closed,
 );
+/** Records events in an episode. */
 const Experience = Type.Object(
   {
     scope: Type.Optional(ScopeName),
@@ -146,6 +158,7 @@ const Experience = Type.Object(
   },
   closed,
 );
+/** Stores a short-lived memory of type `instant`. */
 const Attend = Type.Object(
   {
     instance,
@@ -161,11 +174,13 @@ const Revise = Type.Object(
 );
 /** The fields of a memory that a revision replaces. */
 export type Revision = Omit<Static<typeof Revise>, 'id'>;
+/** Stores an improved version of a skill. */
 const Refine = Type.Object({ skill: EngramId, instance, text: Text, ...assertion }, closed);
+/** Records whether one use of a skill succeeded. */
 const Tried = Type.Object({ skill: EngramId, instance, succeeded: Type.Boolean() }, closed);
 const MemoryRef = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);
 const Erase = Type.Object(
-  { ...MemoryRef.properties, /** If false, its copies are kept. Default: true. */ copies: Type.Optional(Type.Boolean()) },
+  { ...MemoryRef.properties, /** If false, the copies that sharing or promoting made of the memory are kept. Default: true. */ copies: Type.Optional(Type.Boolean()) },
   closed,
 );
 const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Type.Boolean()) }, closed);
@@ -205,7 +220,7 @@ export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.inten
 const Import = Type.Object(
   {
     ...Learn.properties,
-    /** The id in the exporting memory, or a hash of the content. */
+    /** Lets a later import recognize the entry: its id in the store that exported it, or a hash of its content. */
     key: Key,
     at: Type.Optional(Time),
     author: Type.Optional(Identity),
@@ -280,7 +295,7 @@ export interface RecallSearch {
   /** Trust by author, in thousandths. The key `*` is the default. */
   readonly trust: Readonly<Record<string, number>>;
   readonly now: number;
-  /** Leaves out proposals. Set in a consensus group. */
+  /** Leaves out memories that are only proposed. Set if the replicas form a consensus group, which votes on proposals. */
   readonly isAgreedOnly?: boolean;
 }
 
@@ -293,7 +308,7 @@ const Remembered = Type.Object(
     type: MemoryType,
     text: Type.String({ maxLength: TEXT_CHARS_MAX }),
     author: Identity,
-    /** The original author, if this memory was adopted from another agent. */
+    /** The original author, if this memory is a copy of another agent's memory. */
     from: Type.Optional(Identity),
     status: Status,
     /** The effective confidence: the asserted value, capped by authority and weighted by trust. */
@@ -370,6 +385,7 @@ export const ConsolidateIntent: Contract<Static<typeof Consolidate>> = builtInCo
  */
 export const CONFLICT_KINDS = ['value', 'belief', 'episodic', 'skill'] as const;
 export type ConflictKind = (typeof CONFLICT_KINDS)[number];
+/** One of the conflicting versions. */
 const Side = Type.Object(
   {
     id: EngramId,
@@ -405,7 +421,7 @@ const Conflict = Type.Object(
 );
 export type Conflict = Static<typeof Conflict>;
 
-/** A conflict as `onConflict` gets it. */
+/** A conflict in the form that is passed to the application's `onConflict` callback. */
 export interface ConflictToMerge extends Conflict {
   /**
    * Newest first. The `text` of a fact starts with its `object` and a colon. `truncated` is set if the text was shortened to fit
@@ -679,8 +695,8 @@ const Verify = Type.Object(
   closed,
 );
 /**
- * Confirms or refutes a memory, as evidence for its author's reputation. It must come from another agent, and counts once for
- * each claim.
+ * Confirms (`holds` is true) or refutes a memory, as evidence for its author's reputation. The sender must not be the author, and
+ * repeating a verification of the same statement does not count again.
  */
 export const VerifyIntent: Contract<Static<typeof Verify>> = builtInContract('memory.intent.verify.v1', Verify);
 
@@ -713,6 +729,7 @@ const Await = Type.Object(
   { token: EngramId, level: Type.Unsafe<ConsistencyLevel>(Type.Enum([...LEVELS])), within: Type.Optional(Span) },
   closed,
 );
+/** `token` identifies the write. `held` of the scope's `of` replicas have it. */
 const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Count, of: Count }, closed);
 export type Reached = Static<typeof Reached>;
 /** Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times out. */

@@ -1,13 +1,16 @@
 /**
- * The messages of a mesh operation, in which many agents prepare and then commit at one target time T. Each agent is instructed
- * ahead of T by its *lead*, the time that it is expected to need. An invited agent's part is its *slot*, which a *standby* agent
- * may fill instead.
+ * The messages of a mesh operation, in which many agents prepare and then commit at one target time T. The *orchestrator* is the
+ * root of the mesh, each *coordinator* manages some sectors, and *hosts* run the agents.
  *
  *   caller ─begin─▶ orchestrator ─instruct, turn─▶ coordinators ──prepare, retime──▶ hosts
  *   caller ◀result─ orchestrator ◀─────tally────── coordinators ◀prepared, committed─ hosts
  *
- * Agents are dense integers, and their data travels in parallel arrays (columns), so that one message covers all agents of a host
- * in one tick. Durations end in `_ms` or `_us`. Timestamps are on the receiver's clock, converted with the measured clock offset.
+ * Each agent is instructed ahead of T by its *lead time*, the time that it is expected to need. An invited agent's part is its
+ * *slot*, which a *standby* agent may fill instead. An agent either runs a *module* of user code, with the functions `prepare`,
+ * `commit` and `abort`, or is *synthetic*, which means simulated.
+ *
+ * Agents are numbered from 0, and their data travels in parallel arrays (columns), so that one message covers all agents of a
+ * host. Durations end in `_ms` or `_us`. Timestamps are on the receiver's clock, converted with the measured clock offset.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -27,20 +30,24 @@ export const Agent = Type.Integer({ minimum: 0, maximum: 1_048_575 });
 export const Agents = Type.Array(Agent, { maxItems: ROWS_MAX });
 const Signed = Type.Integer({ minimum: -2_147_483_648, maximum: 2_147_483_647 });
 const Column = Type.Array(Count, { maxItems: ROWS_MAX });
+/** Agent classes, by expected latency: A edge, B serverless, C persistent, D GPU, E local, F people. */
 const Classes = Type.Array(Type.Enum(['A', 'B', 'C', 'D', 'E', 'F']), { maxItems: 6 });
 const Units = Type.Integer({ minimum: 0, maximum: 32_768 });
 export const MeshCommand = Type.Enum(['observe', 'orient', 'decide', 'act', 'record', 'sync']);
 
 /**
- * When agents that run a module commit. Absent: at `target`, without a decision.
+ * When agents that run a module commit. By default they commit at `target`, without waiting for the orchestrator's decision.
  * - `at-once`: as soon as the call returns. `target` is the start, and `target + window_ms` the deadline.
- * - `decided`: at `target`, and only after a COMMIT has arrived.
+ * - `decided`: at `target`, and only after the decision COMMIT (see `Turn`) has arrived.
  * - `decided-open`: like `decided`, but `target` is only the deadline, and the COMMIT names T.
  */
 const Timing = Type.Enum(['at-once', 'decided', 'decided-open']);
 export type Timing = Static<typeof Timing>;
 
-/** What user code did in a two-phase operation. The counts add up to the invited agents. */
+/**
+ * What the agents' modules did in a two-phase operation, in which agents prepare and then wait for the decision to commit or
+ * abort. The counts add up to the number of invited agents.
+ */
 const Outcomes = Type.Object(
   {
     /** `commit` returned, inside the window or not. */
@@ -99,10 +106,11 @@ const Begin = Type.Object(
     /** The target time T. Default: the earliest time at which `share` of the agents can be ready. */
     target: Type.Optional(Time),
     share: Type.Optional(Permille),
-    /** The cost of an agent being late, relative to a cost of 1 for being early. It determines the leads. Default: 32. */
+    /** The cost of an agent being late, relative to a cost of 1 for being early. It determines the lead times. Default: 32. */
     late_cost: Type.Optional(Type.Integer({ minimum: 1, maximum: 999 })),
     /** A commit counts if it is within this time before or after T. */
     window_ms: Type.Optional(Span),
+    // The share of the invited agents that must commit, in thousandths.
     minimum: Type.Optional(Permille),
     timeout_ms: Type.Optional(Span),
     /** 0 is background, 1 normal, 2 urgent and 3 critical. */
@@ -112,14 +120,20 @@ const Begin = Type.Object(
      * recovers.
      */
     waits_ms: Type.Optional(Span),
-    /** The person who approved the operation, if the mesh's current mode requires approval. */
+    /** The person who approved the operation. A mesh that has lost many agents may require this. */
     approved_by: Type.Optional(Identity),
     timing: Type.Optional(Timing),
     /** The minimum time to wait for the slowest agents after the quorum is reached. Default: until the deadline. */
     grace_ms: Type.Optional(Span),
-    /** Standby calls allowed, per thousand agents. Always set for agents that run a module; synthetic ones need no budget. */
+    /**
+     * The most calls to standbys, per thousand agents. It is always set for agents that run a module. Synthetic agents need no
+     * such limit.
+     */
     hedge: Type.Optional(Permille),
-    /** Replaces `minimum` and the limits on conflicts: a share in millionths, or a number of agents. */
+    /**
+     * How many agents must commit, as a share in millionths (`ppm`) or as a number (`count`). It replaces `minimum` and the
+     * limits on how many agents may report a conflict.
+     */
     quorum: Type.Optional(Type.Object({ ppm: Type.Optional(Count), count: Type.Optional(Count) }, closed)),
   },
   closed,
@@ -137,7 +151,7 @@ const Instruct = Type.Object(
     epoch: Count,
     target: Time,
     window_ms: Span,
-    /** The quantile of each agent's latency that is used as its lead, in thousandths. */
+    /** The quantile of each agent's latency that is used as its lead time, in thousandths. */
     tau: Permille,
     weight: Units,
     tokens: Units,
@@ -207,7 +221,10 @@ const Committed = Type.Object(
     off_us: Type.Array(Signed, { maxItems: ROWS_MAX }),
     /** In reply to a recount, the slots whose agents are not working on the operation and will never report. */
     nothing: Type.Optional(Agents),
-    /** Two-phase operations; none of these is in `agents`. Prepared agents whose `abort` ran after an ABORT. */
+    /**
+     * This field and the next two are for two-phase operations, and list no agent that is in `agents`. `aborted` has the prepared
+     * agents whose `abort` ran after an ABORT.
+     */
     aborted: Type.Optional(Agents),
     /** Agents that were not prepared in time, or had no decision at T. */
     missed: Type.Optional(Agents),
@@ -219,8 +236,8 @@ const Committed = Type.Object(
 export type Committed = Static<typeof Committed>;
 
 /**
- * Asks a host about slots whose commit reports are overdue. The host reports their commits again, and lists the slots that no
- * agent is working on.
+ * Asks a host about slots whose commit reports are overdue. `owners` lists the invited agents of those slots. The host reports
+ * their commits again, and lists the slots that no agent is working on.
  */
 const Recount = Type.Object({ operation: Key, owners: Agents }, closed);
 export type Recount = Static<typeof Recount>;
@@ -257,7 +274,10 @@ const Answers = Type.Array(
   { maxItems: ANSWERS_MAX },
 );
 
-/** One coordinator's cumulative counts for an operation. Each tally replaces the previous one. */
+/**
+ * One coordinator's cumulative counts of agents for an operation. Each tally replaces the previous one. Of the `invited` agents,
+ * `ready` have prepared, `conflict` cannot carry out the instruction, and `transit` have not answered yet.
+ */
 const Tally = Type.Object(
   {
     operation: Key,
@@ -275,7 +295,10 @@ const Tally = Type.Object(
     abstained: Count,
     committed: Count,
     extra: Count,
-    /** When the last agents still in transit should be ready, and when the last commit report should have arrived. */
+    /**
+     * `ready_at` is when the last agents that have not answered yet should be ready. `heard_at` is when the last commit report
+     * should have arrived.
+     */
     ready_at: Time,
     heard_at: Time,
     /**
@@ -293,6 +316,7 @@ const Tally = Type.Object(
 );
 export type Tally = Static<typeof Tally>;
 
+/** The result of one phase of an operation, with the same counts of agents as `Tally`. */
 const Phase = Type.Object(
   {
     name: ShortText,

@@ -1,10 +1,13 @@
 /**
  * The messages that maintain a mesh between operations: heartbeats and summaries, topology changes, conflicts, agent restarts and
- * operator commands. The orchestrator directs coordinators, each coordinator manages sectors of clusters of agents, and hosts run
- * the agents.
+ * operator commands. The *orchestrator* is the root of the mesh and directs the *coordinators*. Each coordinator manages some
+ * sectors, and *hosts* run the agents.
  *
- * Agents are dense integers, and their data travels in parallel arrays (columns). Times are host time in ms. An agent's
- * *impedance*, or *lead*, is how long before a target time it must be instructed in order to be ready.
+ * An agent's *context* is the state that it has loaded, and is compared with its peers' by hash. A *conflict* means that an agent
+ * cannot carry out an instruction, for example because its context differs. Its *class*, A to F, sets its expected latency. *Lead
+ * time* is another word for impedance.
+ *
+ * Agents are numbered from 0, and their data travels in parallel arrays (columns). Times are host time in ms.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -13,7 +16,7 @@ import { closed, Count, Key, Text, Time, Identity, ShortText } from './field-sch
 
 const SECTORS_MAX = 4_096;
 const Column = Type.Array(Count, { maxItems: ROWS_MAX });
-/** A quantile sketch as a flat list of (bucket, count) pairs. */
+/** A quantile sketch (a compact histogram) as a flat list of (bucket, count) pairs. */
 const Sketch = Type.Array(Count, { maxItems: 1_024 });
 const BySector = Type.Array(Count, { maxItems: SECTORS_MAX });
 export const MeshMode = Type.Enum(['FULL', 'DEGRADED_LIGHT', 'DEGRADED_MODERATE', 'DEGRADED_SEVERE', 'EMERGENCY']);
@@ -74,10 +77,14 @@ const HostState = Type.Object(
      */
     clock_bound_us: Type.Optional(Count),
     agents: Count,
+    // How late the host's own timers fire.
     wake_late_us: Count,
     /** A base64 bitmap of the live agents, least significant bit first. */
     alive: Type.String({ maxLength: 180_000 }),
-    /** Columns for the agents that changed since the previous report. Rows beyond `ROWS_MAX` follow in the next report. */
+    /**
+     * Columns for the agents that changed since the previous report: each agent's position, its queue depth, and how long ago
+     * that depth was measured. Rows beyond `ROWS_MAX` follow in the next report.
+     */
     index: Column,
     depth: Column,
     age_ms: Column,
@@ -136,6 +143,7 @@ const RegionState = Type.Object(
     /** The `at` of the latest `Pulse`, and its arrival time on the coordinator's clock. 0 if none has arrived. */
     pulse_at: Time,
     pulse_heard: Time,
+    // The coordinator's sectors. The following `BySector` columns have one value for each of them.
     sectors: BySector,
     active: BySector,
     degraded: BySector,
@@ -147,9 +155,9 @@ const RegionState = Type.Object(
     /** `anomalies` counts agents that are over twice as slow as usual, and `unstable` those whose latency is unpredictable. */
     anomalies: Count,
     unstable: Count,
-    /** The distribution of leads in ms, as one sketch for each agent class. */
+    /** The distribution of lead times in ms, as one sketch for each agent class. */
     leads: Type.Array(Sketch, { minItems: 6, maxItems: 6 }),
-    /** The distribution of leads for each sector, merged from its clusters. Sent every 10 s. */
+    /** The distribution of lead times for each sector, merged from its clusters. Sent every 10 s. */
     sector_leads: Type.Optional(Type.Array(Sketch, { maxItems: SECTORS_MAX })),
     conflicts_hour: Count,
     escalated: Type.Optional(Urgent),
@@ -166,7 +174,7 @@ const Conflict = Type.Object(
   {
     agent: Agent,
     type: ConflictType,
-    /** The size of the conflict: steps of divergence, or the number of affected agents. */
+    /** The size of the conflict: the number of steps by which the context has diverged, or the number of affected agents. */
     extent: Count,
     expected: Text,
     received: Text,
@@ -188,12 +196,17 @@ const Escalated = Type.Object(
 );
 export type Escalated = Static<typeof Escalated>;
 
-/** Restarts agents with the context of a peer whose hash is known to be good. Each is stopped first, so that none runs twice. */
+/**
+ * Restarts agents with the context of a peer (`from`) whose hash is known to be good. Each agent is stopped first, so that no
+ * agent runs twice.
+ */
 const Restore = Type.Object(
   {
     id: Key,
     agents: Agents,
-    /** The context hash that their peers have. A host replies with 0 for agents that have yet to load it. */
+    /**
+     * The context hash that the agents' peers have. In `Restored`, a host reports 0 for agents that have yet to load the context.
+     */
     context: Count,
     from: Type.Optional(Agent),
     /**
@@ -243,8 +256,8 @@ export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1'
 export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, lightweightTerms);
 export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
 /**
- * Each message replaces the previous one. `number` is not used as an idempotency key, because two in the same millisecond share
- * it.
+ * Each message replaces the previous one. `number` is not used as an idempotency key, because two messages that are sent in the
+ * same millisecond have the same `number`.
  */
 export const AdoptIntent: Contract<Adopt> = builtInContract('mesh.intent.adopt.v1', Adopt);
 export const MovedEvent: Contract<Moved> = builtInContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });

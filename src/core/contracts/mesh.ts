@@ -17,7 +17,10 @@ const Level = Type.Enum(['cluster', 'sector', 'global']);
 /** An agent's state in an operation: 1 is ready, 0 in transit and -1 in conflict. */
 export const Trinary = Type.Enum([1, 0, -1]);
 
-/** The most agents of a cluster in one message. Another cluster lead instructs the rest. */
+/**
+ * The most agents in the `compensation` list of one `Coordinate` message. In a larger cluster, another cluster lead instructs the
+ * rest.
+ */
 const COMPENSATED_MAX = 128;
 
 const Impedance = Type.Object(
@@ -42,6 +45,7 @@ const Impedance = Type.Object(
 const Heartbeat = Type.Object({ agent_id: Identity, timestamp: Time, impedance: Impedance }, closed);
 export type Heartbeat = Static<typeof Heartbeat>;
 
+/** How long before the target time one agent is instructed, to compensate for its latency. */
 const Compensation = Type.Object(
   { agent_id: Identity, lead_time_ms: Span, expected_processing_ms: Span, confidence: Permille },
   closed,
@@ -61,7 +65,10 @@ const Coordinate = Type.Object(
 const ConflictDetail = Type.Object(
   {
     type: Type.Enum(['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH']),
-    /** The size of the conflict: steps of divergence, or the number of affected agents. */
+    /**
+     * The size of the conflict: the number of steps by which the agent's loaded state has diverged from its peers', or the number
+     * of affected agents.
+     */
     extent: Count,
     detail: Text,
   },
@@ -81,6 +88,7 @@ const Acknowledge = Type.Object(
 );
 export type Acknowledge = Static<typeof Acknowledge>;
 
+/** Changes the state of the circuit breaker for a cluster, a sector or the whole mesh. */
 const Circuit = Type.Object(
   { action: Type.Enum(['OPEN', 'HALF_OPEN', 'CLOSE']), scope: Level, target_id: Key, reason: Text },
   closed,

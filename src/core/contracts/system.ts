@@ -40,7 +40,7 @@ const Resume = Type.Object(
     expires_at: Time,
     /** The percentage of the scope to resume at this stage, such as 10, 50 or 100. */
     stage: Type.Integer({ minimum: 1, maximum: 100 }),
-    /** The m-of-n approvals. Each role signs with its own key. */
+    /** The approvals for the resume, which needs several of the authorized roles to agree. Each role signs with its own key. */
     approvals: Type.Array(Type.Object({ role: ShortText, signer: Identity, signature: Signature }, closed), {
       minItems: 1,
       maxItems: 16,

@@ -115,7 +115,8 @@ const Route = Type.Object(
     approval: Approval,
     price_limit: Type.Optional(Decimal),
     risk_score: Type.Optional(Ratio),
-    // This field and the following ones are inputs to guardrail packs. An order is denied if it lacks a field that a pack limits.
+    // This field and the following ones are checked by guardrail packs, which are files of trading risk limits. An order is
+    // denied if it lacks a field that a pack limits.
     notional: Type.Optional(Amount),
     leverage: Type.Optional(Amount),
     stop_loss: Type.Optional(Decimal),

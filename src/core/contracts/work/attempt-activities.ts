@@ -1,7 +1,10 @@
 /**
  * Payloads and results of the activities in one attempt of an agent at a task: prepare a workspace, run the agent, *take* its
- * diff, *vet* the diff with quick checks, run the reviewer, and discard the workspace. `fence` is the attempt's fencing token,
- * and costs are in micro-units (millionths of the currency unit).
+ * diff, *vet* the diff with quick checks, run the reviewer, and discard the workspace. The *reviewer* is an optional agent that
+ * compares the diff with its task. *Derived files*, such as lock files, are rewritten by the run's `regenerate` command.
+ *
+ * `fence` is the attempt's fencing token, `session` is the id of the agent program's own conversation, and `setup` is the shell
+ * command that installs dependencies. Costs are in micro-units (millionths of the currency unit).
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { Dependencies } from './results.ts';
@@ -29,7 +32,10 @@ export interface WorkspacePayload {
   readonly run: string;
   readonly repository: string;
   readonly task: string;
-  /** The task whose directory is reused, because agent programs find their sessions by directory. */
+  /**
+   * For a follow-up task: the earlier task whose directory is reused, because agent programs find their conversations by
+   * directory.
+   */
   readonly follows?: string;
   readonly fence: number;
   readonly base: string;
@@ -66,11 +72,14 @@ export interface AgentPayload {
   readonly continues?: boolean;
   /** The questions and replies so far, as text for the agent. */
   readonly conversation?: string;
-  /** Set when the agent reviews the attempt `fence` instead of making it: its transcript is kept apart. */
+  /**
+   * Set if the agent is the reviewer of the attempt `fence` rather than its author. The reviewer's transcript is stored
+   * separately.
+   */
   readonly role?: 'reviewer';
   /** Set if the task depends on other tasks. */
   readonly dependencies?: Dependencies;
-  /** Set for a model agent: the commit that the run began with, and the one that the workspace holds. */
+  /** Set for an agent of the kind `model`: the commit that the run began with, and the commit in the attempt's workspace. */
   readonly commits?: { readonly run: string; readonly attempt: string };
 }
 
@@ -116,7 +125,10 @@ export interface AgentResult {
   readonly output: BlobRef | null;
   /** Changes to the user's repository (refs, config, hooks, stash) that were detected while the agent ran without a sandbox. */
   readonly touched: readonly string[];
-  /** The remote machine that it ran on. `violations` has the problems in its files that only that machine could detect. */
+  /**
+   * `machine` is the remote machine that the agent ran on. `violations` lists the problems in the agent's files that only that
+   * machine could detect.
+   */
   readonly machine?: string;
   readonly violations?: readonly Violation[];
   readonly provider?: ProviderRefusal;
@@ -156,7 +168,7 @@ export interface FileChange {
  * if the workspace is gone because the run was forked or the cache was cleared.
  */
 export interface TakePayload {
-  /** True when a file that the task claims by name still needs review. */
+  /** Normally, a file that the task's claims list by name may be changed without review. True disables that waiver. */
   readonly waivesNothing?: boolean;
   readonly run: string;
   readonly repository: string;
@@ -168,9 +180,9 @@ export interface TakePayload {
   readonly spec: TaskSpec;
   /** The run's checks: a change to a file that one of them names or is configured by needs review. */
   readonly checks?: readonly CheckSpec[];
-  /** Command lines of the checks of landed tasks, which judge later changes too. */
+  /** The commands of the checks of tasks that have already landed. Later changes must pass these checks too. */
   readonly guards?: readonly string[];
-  /** Globs of the files that are regenerated. Edits of those outside the task's claims are left out. */
+  /** Globs of the derived files. Edits to derived files outside the task's claims are left out of the change. */
   readonly derived?: readonly string[];
   /** Set if the change resolves the merge of `commit` into `onto`. */
   readonly merge?: { readonly commit: string; readonly onto: string };
@@ -188,15 +200,15 @@ export interface TakeResult {
   /** Violations found in the diff itself: suppressions, skipped tests, conflict markers and excessive size. */
   readonly violations: readonly Violation[];
   /**
-   * Reasons for review that follow from the diff alone. Waivers for files claimed by name are already applied, but the `allow:`
-   * setting is not.
+   * Reasons for review that follow from the diff alone. Reasons that concern a file which the task claims by name are already
+   * removed. Those that the user's `allow:` setting permits are still included.
    */
   readonly review?: readonly ReviewReason[];
   /** New dependencies and network calls. */
   readonly flagged?: readonly ReviewReason[];
   /**
-   * True if it changes a test, a check's script or configuration, or dependencies, even if claimed. It is then checked on its own
-   * instead of in a batch.
+   * True if the change touches a test, a check's script or configuration, or dependencies, even if the task claims those files.
+   * The change is then checked on its own instead of in a batch.
    */
   readonly altersChecks?: boolean;
 }
@@ -222,6 +234,7 @@ export interface VetPayload {
   readonly checks: readonly CheckSpec[];
   readonly setup: string | null;
   readonly baseline: BlobRef;
+  /** The tests and checks whose results differed between two runs of the baseline. */
   readonly unstable: readonly string[];
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];

@@ -1,4 +1,7 @@
-/** The messages that start and control a run, in which coding agents work on a list of tasks. */
+/**
+ * The messages that start and control a run, in which coding agents work on a list of tasks. The run's *tip* is the head of its
+ * branch, `fence` identifies an attempt, and `by` names the person who acts.
+ */
 import type { Static } from 'typebox';
 import type { Contract } from '../../protocol/index.ts';
 import { builtInContract } from '../../protocol/contract.ts';
@@ -20,9 +23,15 @@ const Reply = Type.Object(
     by: Name,
     /** May be empty if there is an edit. */
     text: Type.String({ maxLength: REPLY_CHARS_MAX }),
-    /** A commit with the person's own version of the change, its parent, and the task's `step` when it was made. */
+    /**
+     * The person's own version of the change: its commit (`change`), that commit's parent (`base`), and the value of the task's
+     * activity counter (`TaskRecord.step`) when the edit was made.
+     */
     edit: Type.Optional(Type.Object({ change: Sha, base: Sha, step: Count }, closed)),
-    /** Instead of a message: a commit to merge once the task has landed. It includes `replaces`, a merge that was given up. */
+    /**
+     * Set if the reply is a request to merge rather than a message. `commit` is merged once the task has landed. `replaces` is
+     * the commit of an earlier, abandoned merge request, which `commit` includes.
+     */
     merge: Type.Optional(Type.Object({ commit: Sha, replaces: Type.Optional(Sha) }, closed)),
   },
   closed,
@@ -38,8 +47,9 @@ const Resume = Type.Object(
     policy: Type.Optional(Policy),
     /** The tree of the run's tip. Needed for a run from an older version, whose records do not have it. */
     tipTree: Type.Optional(Sha),
+    // The agents' current reputations from other runs.
     standings: Type.Optional(Standings),
-    /** Set if the session only handles this reply. Other abandoned tasks are then not retried. */
+    /** Set if the session is started only to handle this reply. Other abandoned tasks are then not retried. */
     reply: Type.Optional(Reply),
   },
   closed,
@@ -67,7 +77,10 @@ const Wait = Type.Object(
   closed,
 );
 export type Wait = Static<typeof Wait>;
-/** An attempt's agent waits for a slot, or starts now if `why` is ''. It costs nothing while it waits. */
+/**
+ * Reports that an attempt's agent has to wait for capacity, for the reason `why`. An empty `why` reports that the agent starts
+ * now. A waiting agent costs nothing.
+ */
 export const WaitIntent: Contract<Wait> = builtInContract('work.intent.wait.v1', Wait);
 
 const Unknown = Type.Union([Count, Type.Null()]);
@@ -98,7 +111,7 @@ const Review = Type.Object(
     /** For a rejection, the feedback for the next attempt. */
     comment: Type.String({ maxLength: 8000 }),
     by: Name,
-    /** True when the sender opened the run for this decision and stays until the change has landed. */
+    /** True if the sender reopened the run for this decision, and keeps it open until the change has landed. */
     reopen: Type.Boolean(),
     /** With `reopen`: the policy in force. */
     policy: Type.Optional(Policy),
@@ -113,7 +126,7 @@ const { title, text, needs, claims, capabilities } = TaskSpec.properties;
 const added = { task: Name, title, text, needs, claims, capabilities };
 /** The most tasks that one request can add. */
 export const ADDED_AT_ONCE_MAX = 250;
-/** `more`: further tasks. All of them are added, or none. */
+/** The first task is given in the top-level fields, and any further tasks in `more`. Either all of them are added, or none. */
 const AddTask = Type.Object(
   {
     run: Name,
@@ -137,7 +150,7 @@ const Delivery = Type.Object(
   closed,
 );
 export type Delivery = Static<typeof Delivery>;
-/** A person has landed the run's commits on a branch of the repository. It is only recorded. */
+/** Reports that a person has delivered the run's commits to a branch of the repository. The run only records this. */
 export const DeliveryIntent: Contract<Delivery> = builtInContract('work.intent.delivery.v1', Delivery);
 
 const OutwardAction = Type.Union([
@@ -148,7 +161,7 @@ const OutwardAction = Type.Union([
 export type OutwardAction = Static<typeof OutwardAction>;
 const Outward = Type.Object({ run: Name, by: Name, actions: Type.Array(OutwardAction) }, closed);
 export type Outward = Static<typeof Outward>;
-/** Skein has pushed, published or sent these for the run. They are only recorded. */
+/** Reports pushes, pull requests and notifications that Skein has already made for the run. The run only records them. */
 export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward);
 
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */

@@ -1,6 +1,10 @@
 /**
  * Payloads and results of the activities of a run's landing queue. `baseline` runs the checks before any change, `compose`
- * applies a change on top of those queued before it, `check` tests the result, and `land` moves the run's branch to it.
+ * applies a change on top of those queued before it, `check` tests the result, and `land` moves the run's branch to it. A *batch*
+ * is several queued changes that are checked and landed together.
+ *
+ * `fence` identifies an attempt, and `setup` is the shell command that installs dependencies. `regenerate` is the user's command
+ * that rewrites *derived files*, such as lock files. A check is *unusable* if it cannot judge a change (see `BaselineResult`).
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { MergeStart } from './merges.ts';
@@ -9,8 +13,8 @@ import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
 /**
- * `work.baseline` (idempotent) runs the checks twice on fresh clones of the base tree. The result's `unstable` lists what
- * differed between the two.
+ * `work.baseline` (idempotent) runs the checks twice on fresh clones of the base tree. The result's `unstable` lists the tests
+ * and checks whose results differed between the two runs.
  */
 export interface BaselinePayload {
   readonly run: string;
@@ -24,7 +28,10 @@ export interface BaselinePayload {
   readonly sandbox: RunSpec['sandbox'];
   /** The command that regenerates derived files. It is tried on this tree, and reported as unusable if it fails. */
   readonly regenerate?: Regenerate;
-  /** For an attempt of a merge task: this commit is merged into `commit`, and the checks run on it instead. */
+  /**
+   * Set for an attempt of a task that merges another commit. `merge.commit` is merged into the payload's `commit`, and the checks
+   * run on `merge.commit` instead of the base tree.
+   */
   readonly merge?: { readonly commit: string; readonly task: string; readonly fence: number };
 }
 export interface BaselineResult {
@@ -61,14 +68,14 @@ export interface ComposePayload {
   readonly change: string;
   readonly base: string;
   readonly onto: string;
-  /** A second parent. `base` is then the commit into which it was merged. */
+  /** For a merge task, the second parent of the new commit. `base` is then the commit into which that parent was merged. */
   readonly merge?: string;
   readonly message: string;
   /** Seconds since the epoch, for author and committer. */
   readonly time: number;
-  /** The commit also gets what this command writes. */
+  /** The command to run after the change is applied. The files that it writes become part of the commit. */
   readonly regenerate?: Regenerate & Pick<CheckPayload, 'setup' | 'sandbox' | 'installOnline'>;
-  /** If absent, the output of `regenerate` is not screened. */
+  /** The settings for screening the files that `regenerate` writes. If this is absent, those files are not screened. */
   readonly screening?: OutputScreening;
 }
 
@@ -77,7 +84,7 @@ export interface OutputScreening {
   readonly checks: readonly CheckSpec[];
   /** Command lines of the task's own checks and of those of earlier tasks. */
   readonly commands: readonly string[];
-  /** The task's claims, if they waive a review. */
+  /** The task's claims, if a file that they list by name may be changed without review. */
   readonly claims: readonly string[];
   readonly hold: NonNullable<RunSpec['hold']>;
 }
@@ -87,21 +94,23 @@ export interface Regeneration {
   /** The files that it changed, at most 20. */
   readonly files: readonly string[];
   readonly filesTotal: number;
-  /** Reasons for review that its output gave, whether or not they are allowed. */
+  /**
+   * Reasons for review that screening found in the regenerated files, including those that the user's `allow:` setting permits.
+   */
   readonly review?: readonly ReviewReason[];
-  /** Its output changes a test, a check's script or configuration, or dependencies. */
+  /** True if the regenerated files include a test, a check's script or configuration, or dependencies. */
   readonly altersChecks?: boolean;
   /**
-   * Set if the command failed, in which case the tree has none of its output. `byChange` is true if it succeeds without the
-   * change.
+   * Set if the command failed, in which case the tree has none of its output. `byChange` is true if the change caused the
+   * failure, because the command succeeds without the change.
    */
   readonly failed?: { readonly cause: string; readonly output: string; readonly byChange: boolean };
 }
 export type ComposeResult =
   | { readonly ok: true; readonly commit: string; readonly tree: string; readonly regeneration?: Regeneration }
   /**
-   * `conflicts` lists the conflicting paths. If it is empty, nothing remains of the change, because `onto` already has it or
-   * `regenerate` has `undone` it.
+   * `conflicts` lists the conflicting paths. An empty list means that nothing remains of the change: either `onto` already
+   * contains the change, or `regenerate` has reverted it, in which case `undone` is true.
    */
   | { readonly ok: false; readonly conflicts: readonly string[]; readonly undone?: boolean };
 
@@ -133,9 +142,9 @@ export interface CheckPayload {
     /** The parent of `commit`. */
     readonly parent: string;
     readonly claims: readonly string[];
-    /** `TakeResult.altersChecks`: the previous version of its tests and checks is run against the new code. */
+    /** True if the change touches tests or checks. Their previous versions are then also run against the new code. */
     readonly altersChecks: boolean;
-    /** What the user asked for. Set when tests fail before the change, since it may name some of them. */
+    /** The task's title and text. Set if tests already fail before the change, because the task may name some of those tests. */
     readonly asked?: { readonly title: string; readonly text: string };
   };
   /** True when installing changed dependencies may use the network. */
@@ -150,21 +159,25 @@ export interface CheckResult {
   /** The feedback for the agent's next attempt. At most 16 KiB. */
   readonly failure: string;
   /**
-   * Reasons for review that the checks found. Waivers for files claimed by name are already applied, but the `allow:` setting is
-   * not.
+   * Reasons for review that the checks found. Reasons that concern a file which the task claims by name are already removed.
+   * Those that the user's `allow:` setting permits are still included.
    */
   readonly review?: readonly ReviewReason[];
   /** The explanation, if the checks could not run because changed dependencies could not be installed offline. */
   readonly untested?: string;
   /** Tests or task checks that run and fail without the change, and pass with it; at most 10. Only with `single`. */
   readonly verifiedBy?: readonly string[];
-  /** When nothing verifies the change: its new tests, and those that could not load without it; at most 10. */
+  /**
+   * Set if `verifiedBy` is empty: the tests that the change adds, and the tests that could not be loaded without the change. At
+   * most 10.
+   */
   readonly newTests?: readonly string[];
   /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */
   readonly flaky?: readonly string[];
   /**
-   * The baseline for later changes, once this tree has landed: verdicts of the run's checks alone, and those of the unusable checks
-   * that are still unusable. Missing when no status, test or finding differs from `baseline`.
+   * The baseline for later changes, once this tree has landed. `blob` has the verdicts of the run's checks, without the tasks'
+   * own checks, and `unusable` names the checks that are still unusable. Absent if no status, test or finding differs from the
+   * payload's `baseline`.
    */
   readonly next?: { readonly blob: BlobRef; readonly unusable: readonly string[] };
 }
@@ -183,8 +196,9 @@ export interface LandPayload {
   readonly expected: string;
   readonly commit: string;
   /**
-   * Every commit up to `commit`, oldest first, with its task. The first one's parent has the tree of `expected`. If a `message`
-   * is given, the commit that lands is a copy with that message, the same tree and dates, and the landed parent.
+   * Every commit up to `commit`, oldest first, with its task. The first commit's parent has the tree of `expected`. If an entry
+   * has a `message`, a copy of its commit lands instead. The copy has that message, the same tree and dates, and the previously
+   * landed commit as its parent.
    */
   readonly chain: readonly {
     readonly task: string;
@@ -203,8 +217,8 @@ export type LandResult =
       readonly changes?: LandedChanges;
     }
   /**
-   * The branch was at `found` instead. `landed` counts the chain's leading commits that an earlier attempt, whose outcome was
-   * lost, already put on it.
+   * The branch pointed to the commit `found` instead of `expected`. An earlier try of this activity, whose outcome was lost, may
+   * have put the first commits of `chain` on the branch, and `landed` counts them.
    */
   | {
       readonly ok: false;

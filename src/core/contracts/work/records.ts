@@ -1,7 +1,11 @@
 /**
  * The stored records of a run (one execution of a task list by coding agents), which status displays and reports read. The *tip*
- * is the head of the run's branch, a *baseline* is the check results that changes are compared with, and a `fence` is a fencing
- * token that identifies an attempt. Costs are in micro-units (millionths of the currency unit).
+ * is the head of the run's branch, and a `fence` is a fencing token that identifies an attempt. Costs are in micro-units
+ * (millionths of the currency unit).
+ *
+ * The *reviewer* is an optional agent that compares each diff with its task. `allow:` and `hold:` are user settings that list the
+ * kinds of change that land without review, and the kinds of flag that require review. A check is *unusable* if it cannot judge a
+ * change, for example because it fails only inside Skein.
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
@@ -44,7 +48,7 @@ export interface TipBaseline {
 }
 
 export interface RunRecord {
-  /** The tasks have records of their own. */
+  /** The run's specification, without its tasks, which have records of their own. */
   readonly spec: Omit<RunSpec, 'tasks'>;
   readonly phase: RunPhase;
   /** Why the run is draining, stopped or finished. Empty while it is working. */
@@ -85,7 +89,10 @@ export interface RunRecord {
   readonly tipBaseline?: TipBaseline;
   /** The tree of the tip, once it has moved. */
   readonly tipTree?: string;
-  /** The checks must run on the tip before anything lands, because it was moved from outside or a check was unusable. */
+  /**
+   * Set if the checks must run again on the tip before anything lands, because the branch was moved outside Skein or a check was
+   * unusable.
+   */
   readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number; readonly tip?: string };
   /** The scopes of the halts that currently pause part of the run. */
   readonly held?: readonly string[];
@@ -126,11 +133,14 @@ export interface AttemptRecord {
   readonly base: string;
   /** Why this agent was chosen. */
   readonly route?: RouteReason;
-  /** In a run with quarantine: the other agents whose edits it started from. */
+  /**
+   * The other agents whose edits the attempt started from. Recorded if the run uses `quarantine`, which holds the changes of new
+   * agents for review.
+   */
   readonly coauthors?: readonly string[];
-  /** This person made the change, and no agent ran. `agent` is the one whose session the task keeps. */
+  /** The person who made the change, if no agent ran. `agent` then names the agent whose conversation the task keeps. */
   readonly editedBy?: string;
-  /** Git made this merge, and no agent ran. */
+  /** Set if git merged a commit automatically, so that no agent ran. */
   readonly automatic?: true;
   /** The remote machine that it ran on, if any. */
   readonly machine?: string;
@@ -177,11 +187,11 @@ export interface AttemptRecord {
   readonly filesTotal: number;
   /** The agent's last message. */
   readonly said?: string;
-  /** The next attempt continues its edits and its session, after an interruption or a reply. */
+  /** True if the next attempt continues this attempt's edits and its agent's conversation, after an interruption or a reply. */
   readonly resumable?: boolean;
   /** The check results of `base`, if they differ from the run's baseline. */
   readonly baseline?: BlobRef;
-  /** Reasons for review that the diff or the reviewer gave, whether or not they are allowed. */
+  /** Reasons for review from screening or from the reviewer, including those that `allow:` permits. */
   readonly review?: readonly ReviewReason[];
   /** New dependencies and network calls in its diff. Those that `hold:` names are in `review` too. */
   readonly flagged?: readonly ReviewReason[];
@@ -203,7 +213,10 @@ export interface RivalRound {
   readonly base: string | null;
   /** The agents that still have a turn, in order. The first one is running, unless the task is `ready`. */
   readonly left: readonly string[];
-  /** The task's fence before the round's first attempt. A resumed task starts a new round. */
+  /**
+   * The task's `fence` before the round's first attempt, so the round's attempts are those with a higher fence. A resumed task
+   * starts a new round.
+   */
   readonly since: number;
 }
 
@@ -249,12 +262,18 @@ export interface LandingEntry {
   readonly violations: readonly Violation[];
   readonly failure: string;
   readonly conflicts: readonly string[];
-  /** Hash of the baseline that its check compares with. The verdict is void once the tip has another baseline. */
+  /**
+   * The hash of the baseline that the entry's check results were compared with. They are invalid once the tip has a different
+   * baseline.
+   */
   readonly against?: string;
-  /** Its check could not use the network for the changes before it. If that left it untested, it is checked again once they land. */
+  /**
+   * True if the entry was checked while the changes before it had not landed, and so could not install their dependencies from
+   * the network. If that left the entry untested, it is checked again once they land.
+   */
   readonly early?: boolean;
   readonly regeneration?: Regeneration;
-  /** What its check found besides violations. */
+  /** The results of the entry's checks, other than `violations`. */
   readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'newTests' | 'flaky' | 'next'>;
 }
 
@@ -298,6 +317,7 @@ export interface TaskRecord {
   readonly interruptions: number;
   /** The number of consecutive infrastructure errors, such as a clone or a check that could not be run. */
   readonly errors: number;
+  /** The id of the agent program's own conversation, which a later attempt can resume. */
   readonly session: string | null;
   readonly workspace: string | null;
   /** Null or absent if the task has no rivals. */
@@ -322,11 +342,16 @@ export interface TaskRecord {
   readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;
   /** Tests that failed and then passed while its changes were checked. */
   readonly flaky?: readonly string[];
-  /** It landed with permission to install its dependencies from the network. */
+  /** True if the task landed with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
-  /** True if it has used up its attempts and the senior agent gets a final one. */
+  /**
+   * True if the task has used up its attempts, and gets a final attempt by the agent that the run's routing names as `senior`.
+   */
   readonly escalated?: boolean;
-  /** The person who added it while the run was live. Its claims restrict it, but waive no review. */
+  /**
+   * The person who added the task while the run was live. The claims of such a task restrict what it may change, but do not
+   * exempt the claimed files from review.
+   */
   readonly addedBy?: string;
   /** Oldest first. Old texts are emptied to keep the record within its size limit, but the ledger keeps them all. */
   readonly messages?: readonly TaskMessage[];

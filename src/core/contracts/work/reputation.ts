@@ -39,7 +39,7 @@ export const AgentStanding = Type.Object(
     landed: Count,
     /** Changes that landed and were reverted. Not decayed. */
     reverted: Count,
-    /** The EigenTrust value. 500 if the ratings of other agents neither raise nor lower it. */
+    /** The agent's EigenTrust score, which is computed from how other agents rate it. 500 is neutral. */
     trust: Thousandths,
     /** The overall reputation. 500 for an agent without results. */
     score: Thousandths,

@@ -9,7 +9,10 @@ export type { RoutingStrategy };
 export const Routing = Type.Object(
   {
     strategy: Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),
-    /** One of the run's agents, which gets one more attempt at a task that has used all of its own. `reserved`: it takes no other work. */
+    /**
+     * The agent of last resort, which gets one more attempt at a task that has used up its attempts. If `reserved` is true, this
+     * agent takes no other work.
+     */
     senior: Type.Optional(Type.Object({ agent: Name, reserved: Type.Boolean() }, closed)),
   },
   closed,

@@ -1,7 +1,8 @@
 /**
  * The specification of a run, in which coding agents work on tasks: its tasks, agents, checks, probes, services and limits. A
- * *goal* is a module that finds tasks with its probes and evaluates changes with its judge. Costs are in micro-units (millionths
- * of the currency unit), and durations in ms.
+ * *goal* is a module that finds tasks with its probes and evaluates changes with its judge. *Routing* chooses the agent for each
+ * attempt, and a *preset* is the built-in configuration for a known agent program. Costs are in micro-units (millionths of the
+ * currency unit), and durations in ms.
  */
 import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
@@ -12,7 +13,7 @@ import { Routing } from './routing.ts';
 
 const Text = Type.String({ maxLength: 32_768 });
 const Directory = Type.String({ minLength: 1, maxLength: 1024 });
-/** Additional scopes by which a halt can stop it, such as `venue/x` or `client/acme`. */
+/** Additional scopes by which a halt can stop an agent or a run, such as `venue/x` or `client/acme`. */
 const Scopes = Type.Array(Type.String({ pattern: '^[a-z]+/[!-~]{1,200}$' }), { maxItems: 14 });
 
 const Allow = Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 });
@@ -23,6 +24,7 @@ export const TaskSpec = Type.Object(
     id: Name,
     title: Type.String({ minLength: 1, maxLength: 500 }),
     text: Text,
+    // The ids of the tasks that must land first.
     needs: Type.Array(Name, { maxItems: 256 }),
     /** Globs of the paths that it may change. Empty allows any path. */
     claims: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { maxItems: 256 }),
@@ -36,8 +38,8 @@ export const TaskSpec = Type.Object(
     /** The goal that found it, such as `types`, or null if a person wrote it. */
     goal: Type.Union([Name, Type.Null()]),
     /**
-     * Agents that each try it from the same base. The best candidate is queued first. If empty, `agent` or the run's routing
-     * applies.
+     * Agents that each try the task from the same base commit. The best candidate is queued first. If the list is empty, `agent`
+     * or the run's routing chooses the agent.
      */
     rivals: Type.Array(Name, { maxItems: 16 }),
     /** The command line of a program that reports what a change fixes and why it must be rejected. Empty for none. */
@@ -48,9 +50,9 @@ export const TaskSpec = Type.Object(
     input: Type.String({ maxLength: 16_384 }),
     /** Kinds of change that land without review for this task, in addition to those of the run. */
     allow: Type.Optional(Allow),
-    /** Only an agent whose card lists all of them works on it. */
+    /** The capabilities that the task requires. Only an agent whose `card` lists all of them works on the task. */
     capabilities: Type.Optional(Type.Array(Capability, { maxItems: CAPABILITIES_MAX })),
-    /** It is on the critical path of the run's plan. */
+    /** True if the task is on the critical path of the run's plan. */
     critical: Type.Optional(Type.Boolean()),
     /**
      * The agent's working directory, relative to the repository root, which is the default. `claims` and `checks` stay relative
@@ -109,9 +111,12 @@ export const AgentSpec = Type.Object(
       Type.Literal('acp'),
     ]),
     argv: Type.Array(Type.String({ maxLength: 32_768 }), { minItems: 1, maxItems: 256 }),
-    /** Arguments that are added to resume a session, with `{session}` substituted. Empty if the agent has no sessions. */
+    /**
+     * Arguments that are added to resume the agent program's own conversation, whose id replaces `{session}`. Empty if the
+     * program cannot resume a conversation.
+     */
     resume: Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
-    /** The output format from which its usage and session id are parsed. */
+    /** The output format from which the agent's usage and the id of its conversation are parsed. */
     usage: Type.Union([
       Type.Literal('none'),
       Type.Literal('claude-stream-json'),
@@ -131,7 +136,9 @@ export const AgentSpec = Type.Object(
     /** The declared price of one attempt in micro-units, used if the agent reports no usage. Null means unknown, and 0 free. */
     attemptPrice: Type.Union([Count, Type.Null()]),
     network: Type.Boolean(),
-    /** Restricts the agent to the tasks of this goal that name it as a rival. Null allows any task. */
+    /**
+     * The name of a goal. The agent then works only on that goal's tasks that list the agent in `rivals`. Null allows any task.
+     */
     only: Type.Union([Name, Type.Null()]),
     /** Halt scopes that stop this agent, in addition to `agent/<name>`. */
     scopes: Type.Optional(Scopes),
@@ -141,9 +148,14 @@ export const AgentSpec = Type.Object(
     prices: Type.Optional(Type.Array(ModelPrice, { maxItems: 256 })),
     /** Its declared capabilities. Default: none. */
     card: Type.Optional(AgentCard),
-    /** Hash of its command or model as the user gave it. A reputation belongs to a name and a definition. */
+    /**
+     * A hash of the agent's command or model as the user gave it. Reputation is tracked for each pair of `name` and `definition`.
+     */
     definition: Type.Optional(Type.String({ pattern: '^[0-9a-f]{16}$' })),
-    /** Its reputation from other runs, as of the start of this session. Default: `NEW_STANDING`. */
+    /**
+     * The agent's reputation from other runs, as of the start of this session of the run. Default: `NEW_STANDING` in
+     * `reputation.ts`.
+     */
     standing: Type.Optional(AgentStanding),
   },
   closed,
@@ -164,8 +176,8 @@ export const CheckSpec = Type.Object(
     /** Where it was found, such as `package.json scripts.lint` or `skein.yaml checks`. */
     source: Type.String({ maxLength: 1024 }),
     /**
-     * Set for a check that was detected beyond the usual scripts. If it is unusable on this machine, it is skipped and the run
-     * continues.
+     * Set for a check that Skein detected somewhere other than in the project's usual scripts. If such a check cannot work on
+     * this machine, it is skipped and the run continues.
      */
     optional: Type.Optional(Type.Boolean()),
     /** Glob of the JUnit XML reports that the check writes, relative to `directory`. */
@@ -234,7 +246,10 @@ export type AgentAllowance = Static<typeof AgentAllowance>;
 export const Limits = Type.Object(
   {
     agentsMax: Type.Integer({ minimum: 1, maximum: 1024 }),
-    /** True if `agentsMax` is the default value, in which case concurrent runs on this machine share it. */
+    /**
+     * True if `agentsMax`, the most agents that run at once, is the default value. Concurrent runs on this machine then share
+     * that limit.
+     */
     agentsShared: Type.Optional(Type.Boolean()),
     /** Additional agents on other machines, in this session. */
     agentsElsewhere: Type.Optional(Type.Integer({ minimum: 0, maximum: 10_240 })),
@@ -324,7 +339,7 @@ export const RunSpec = Type.Object(
     /** An agent's changes are held for review until this many of them have landed, in any run. */
     quarantine: Type.Optional(Count),
     regenerate: Type.Optional(Regenerate),
-    /** An agent that compares each diff with its task. All that it can do is hold a change for review. */
+    /** An agent that compares each diff with its task. Its only power is to hold a change for review by a person. */
     reviewer: Type.Optional(AgentSpec),
     /** If absent, the agents take turns and no reasons are recorded. */
     routing: Type.Optional(Routing),
