@@ -1,7 +1,9 @@
 /**
- * The signed records by which a policy set is activated or rolled back. Before activation, a set is validated, compared with the
- * Cedar engine and replayed on recorded decisions. Two reviewers then sign it with that evidence, whereas a rollback needs only
- * one. The reviewers are those of the active set, or for the first set its own. This module does no I/O.
+ * The signed records by which a policy set is activated or rolled back. A policy set bundles Cedar policies with a list of
+ * reviewers, and is identified by its hash. Before activation, a set is validated, its decisions are compared with those of the
+ * official Cedar engine, and recorded requests are decided again under it. Two reviewers then sign the set together with that
+ * evidence, whereas a rollback needs only one reviewer. The reviewers are those that the active set lists. The first set is
+ * signed by its own reviewers. This module does no I/O.
  */
 import { canonicalJson, fromHex, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
@@ -20,7 +22,7 @@ export interface Evidence {
   readonly policies: number;
   readonly requestsCompared: number;
   readonly cases: number;
-  /** Whole percent. */
+  /** The test coverage of the policies, in whole percent. */
   readonly coverage: number;
   readonly decisionsReplayed: number;
   readonly decisionsChanged: number;
@@ -69,6 +71,10 @@ export function validReviews(
   return [...new Set(names)];
 }
 
+/**
+ * The result of `replayActivations`. `active` is the hash of the active set, and `previous` is the hash of the set that a
+ * rollback would restore.
+ */
 export type History =
   | {
       readonly ok: true;

@@ -28,13 +28,16 @@ export interface AlertRule {
   readonly says: string;
 }
 
-/** The `class` label of figures for a whole fleet or flow. */
+/** The value of the label `class`, which normally names an agent, in metrics that cover a whole fleet or flow. */
 const ALL_AGENTS = 'flow';
 
 export const ALERT_INTERVAL: Millis = 10_000;
 export const RUNBOOK = 'docs/guides/monitoring.md';
 
-/** A host raises it at once, with the store's error, instead of waiting for the next interval. */
+/**
+ * The name of the alert for a failing store. A host raises this alert at once, with the store's error, instead of waiting for the
+ * next interval.
+ */
 export const STORE_FAILING = 'store-failing';
 
 export const ALERT_RULES: readonly AlertRule[] = [

@@ -1,7 +1,7 @@
 /**
- * Capabilities: signed delegation chains in which each link can only narrow the permissions. An authority signs the first link,
- * and the holder named by each link signs the next. A chain is verified once per session, and policies then test
- * `context.capable`.
+ * Capabilities: signed delegation chains in which each link can only narrow the permissions. An authority (a trusted root key)
+ * signs the first link, and the holder named by each link signs the next. A chain is verified once, not for each request. Cedar
+ * policies then read `context.capable`, which is true if a capability covers the request.
  */
 import { canonicalJson, fromHex, hex, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
@@ -122,6 +122,7 @@ function shapeProblem({ actions, resources, limits, expires, holder }: Capabilit
   return /^[0-9a-f]{128}$/.test(signature) ? null : 'its signature is malformed';
 }
 
+/** Names the first permission that a link grants beyond those of the previous link, or returns null if there is none. */
 function findWidening(above: CapabilityTerms, below: CapabilityTerms): string | null {
   for (const part of ['actions', 'resources'] as const) {
     const wider = below[part].find((each) => !above[part].some((allowed) => matchesPattern(allowed, each)));

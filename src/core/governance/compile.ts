@@ -27,7 +27,10 @@ export interface PolicySource {
 export interface CompiledPolicy {
   readonly id: string;
   readonly effect: 'permit' | 'forbid';
-  /** The text of `@approval` on a `forbid`, which an operator's approval overrides. Null for any other policy. */
+  /**
+   * For a `forbid` with an `@approval` annotation, the annotation's text. An operator's approval can override such a `forbid`.
+   * Null for any other policy.
+   */
   readonly approval: string | null;
   /** Whether the policy matches the request. Throws `EvaluationError` if the evaluation fails. */
   readonly holds: (question: EvaluationRequest) => boolean;
@@ -127,6 +130,7 @@ interface ActionScope {
   readonly within: boolean;
 }
 
+/** Thrown when a policy cannot be translated. `compilePolicies` catches it and reports the problem. */
 class Refusal {
   readonly problem: string;
   constructor(problem: string) {
@@ -147,6 +151,7 @@ interface CompiledExpression {
 
 type Node = Readonly<Record<string, unknown>>;
 
+/** Binary Cedar operators, each with the name of its function in `operators.ts` and whether it returns a boolean. */
 const BINARY: ReadonlyMap<string, readonly [operator: string, bool: boolean]> = new Map<string, readonly [string, boolean]>([
   ['<', ['less', true]],
   ['<=', ['lessOrEqual', true]],
@@ -158,6 +163,7 @@ const BINARY: ReadonlyMap<string, readonly [operator: string, bool: boolean]> = 
   ['containsAny', ['containsAny', true]],
 ]);
 
+/** Like `BINARY`, for operators whose function also takes the request, in order to look up entities. */
 const WITH_ENTITIES: ReadonlyMap<string, readonly [operator: string, bool: boolean]> = new Map<
   string,
   readonly [string, boolean]
@@ -167,12 +173,19 @@ const WITH_ENTITIES: ReadonlyMap<string, readonly [operator: string, bool: boole
   ['getTag', ['getTag', false]],
 ]);
 
+/**
+ * For each entity variable, the code that gets its attributes and ancestors. In generated code, `q` is the `EvaluationRequest`.
+ */
 const DATA: ReadonlyMap<string, string> = new Map([
   ['q.principal', 'q.principalData'],
   ['q.action', 'q.entities.get(q.action.key)'],
   ['q.resource', 'q.entities.get(q.resource.key)'], // looked up lazily, because most decisions never read the resource
 ]);
 
+/**
+ * Translates one policy into a JavaScript boolean expression. Each constant is appended to the shared table, and appears in the
+ * code as `k0`, `k1` and so on.
+ */
 class PolicyTranslator {
   readonly #constants: unknown[];
   #nodes = 0;
@@ -204,6 +217,7 @@ class PolicyTranslator {
     return { keys: named.map(entityKey), within: op === 'in' };
   }
 
+  /** Translates a policy's constraint on the principal or the resource. Returns '' if there is no constraint. */
   #scope(variable: 'q.principal' | 'q.resource', json: unknown): string {
     const { op, ...rest } = node(json, 'a scope');
     const inside = (entity: unknown): string =>

@@ -61,6 +61,8 @@ export class EntityStore {
       if (before !== undefined && !sameEntity(before, each)) fail(`${each.ref.type}::"${each.ref.id}" is defined twice`);
       inputs.set(each.ref.key, each);
     }
+    // Compute each entity's ancestors by a depth-first walk of its parents. The ancestors of a parent that is not in this store
+    // come from `base`.
     for (const [key, input] of inputs) {
       const { attributes, tags, parents } = typed?.(input) ?? input;
       const ancestors = new Set<string>();

@@ -134,6 +134,9 @@ function withinBlock(value: Value, block4: IpAddress, block6: IpAddress): boolea
 const LOOPBACK = [ip('127.0.0.0/8'), ip('::1/128')] as const;
 const MULTICAST = [ip('224.0.0.0/4'), ip('ff00::/8')] as const;
 
+/**
+ * One extension function. `gives` says whether it returns a boolean or another kind of value. A function of arity 1 ignores `b`.
+ */
 export interface ExtensionFunction {
   readonly arity: 1 | 2;
   readonly gives: 'bool' | 'value';

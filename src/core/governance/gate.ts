@@ -1,10 +1,13 @@
 /**
- * Implements the `Gate` port with a compiled policy set. It translates a message or an activity into a Cedar request. If only
- * guardrail limits deny the request, it tries to *trim* the input down to them.
+ * Implements the `Gate` port with a compiled policy set. It translates a message or an activity into a Cedar request.
+ *
+ * A policy set may include *guardrail packs*: files of trading risk limits, each of which becomes a `forbid` and must be reviewed
+ * periodically. If only such limits deny a request, the gate tries to *trim* the input, which means lowering its amounts to the
+ * limits.
  *
  * The Cedar action is `Action::"<contract type>"` for a message and `Action::"do <activity>"` for an effect. The input becomes
- * `context.input`, with the types that the schema declares. A `forbid` annotated with `@approval` gives the verdict `evaluate` if the
- * request would otherwise be allowed.
+ * `context.input`, with the types that the schema declares. A `forbid` annotated with `@approval` gives the verdict `ask`, which
+ * holds the action for a person's approval, if the request would otherwise be allowed.
  */
 import type { Action, Decision, Gate } from '../ports/index.ts';
 import { type Capability, covers } from './capability.ts';
@@ -41,13 +44,16 @@ export interface PolicyDecision {
   readonly errors: readonly PolicyFailure[];
   /** Input fields that were reduced to a limit. */
   readonly trims: readonly Trim[];
-  /** Whether a limit of a pack with `halt_on_breach` was breached. */
+  /** True if the request exceeded a limit that cannot be met by trimming, in a pack that has `halt_on_breach` set. */
   readonly halt: boolean;
 }
 
-/** An action with what a flow adds to it. */
+/** An action with the additional fields that a flow, the engine of a fleet's agents, can set. */
 export interface PolicyAction extends Action {
-  /** What policies see in place of `principal` and `resource`. A host's own rules still see those. */
+  /**
+   * The names that Cedar policies see in place of `principal` and `resource`. A host's built-in rules still see the original
+   * values.
+   */
   readonly names?: Pick<Action, 'principal' | 'resource'>;
   /** The action needs no `permit`. */
   readonly granted?: true;
@@ -55,7 +61,7 @@ export interface PolicyAction extends Action {
   readonly approvalsOnly?: true;
 }
 
-/** A gate that can tell beforehand whether a policy could read a request. */
+/** A gate that can tell whether any policy applies to an action, before the full request is built. */
 export interface SelectiveGate extends Gate {
   decide(action: PolicyAction): Decision;
   /** Whether the scope of any policy includes this action. */
@@ -64,11 +70,11 @@ export interface SelectiveGate extends Gate {
 
 export interface PolicyGateOptions {
   readonly set: PolicySet;
-  /** Verified capabilities of a principal, for its session. */
+  /** Returns the verified capabilities (signed delegations of permissions) that a principal holds. */
   readonly capabilities?: (principal: string) => readonly Capability[];
   /**
-   * What happens once a guardrail pack's review is overdue. `deny` (the default) denies the actions that it guards, and `say`
-   * leaves reporting to the caller.
+   * What happens once a guardrail pack's review is overdue. `deny` (the default) denies the actions that the pack guards. `say`
+   * decides as usual, and leaves it to the caller to report the overdue review.
    */
   readonly overdue?: 'deny' | 'say';
   /** Selects the actions that the host's owner allows without a `permit`. A `forbid` or an error still denies them. */
@@ -108,6 +114,11 @@ function applicable(set: PolicySet, action: Pick<PolicyAction, 'kind' | 'name' |
   return action.approvalsOnly === true ? policies.filter(({ approval }) => approval !== null) : policies;
 }
 
+/**
+ * Decides on an action. The first matching case applies: invalid input, an overdue pack, an allow by Cedar, a policy error, no
+ * `forbid` other than those that require approval, a `forbid` that is not a pack's limit, and finally exceeded limits, which are
+ * trimmed if possible.
+ */
 function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyDecision {
   const { set } = options;
   const decisionBase = { id: `${action.kind}/${action.id}`, policy: set.hash };
@@ -133,6 +144,8 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   if (answer.decision === 'allow') return done({ verdict: 'allow', ...decisionBase, reason: 'permitted' }, answer);
   if (answer.errors.length > 0) return done({ verdict: 'deny', ...decisionBase, reason: 'policy-error' }, answer);
   const approvalPolicies = applicable(set, action).filter(({ id, approval }) => approval !== null && answer.reasons.includes(id));
+  // Every matching `forbid` only requires approval, or no policy matched at all. `held` lists all matching policies, so any
+  // further entry in it is a `permit`.
   if (answer.reasons.length === approvalPolicies.length) {
     const isPermitted =
       answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
@@ -159,8 +172,8 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
 }
 
 /**
- * Whether the policy is a limit of this pack that cannot be met by trimming. Such a limit concerns the whole portfolio instead of
- * one order.
+ * Whether the policy is a limit of this pack that cannot be met by trimming. Such a limit concerns the whole trading portfolio
+ * instead of one order.
  */
 function isBreach(policy: string, pack: string, limits: readonly PackLimit[]): boolean {
   return limits.some((each) => each.id === policy && each.trims === 'nothing' && policy.startsWith(`${pack}/`));
@@ -172,12 +185,14 @@ function toInputRecord(input: unknown): Input {
   return typeof input === 'object' && !Array.isArray(input) ? (input as Input) : { value: input };
 }
 
+/** Builds the Cedar request and evaluates it. Returns null if the input cannot be represented as Cedar values. */
 function evaluate({ set, capabilities }: PolicyGateOptions, action: PolicyAction, input: Input): PolicyEvaluation | null {
   const { principal, resource } = action.names ?? action;
   const read = readPayload(input); // null fields are treated as absent
   if (!read.ok) return null;
   const record = typedRecord(read.value, inputType(set.types, cedarAction(action).key));
   const decimals = set.decimals.get(cedarAction(action).key);
+  // The decimal fields in ten-thousandths, for the limits of capabilities. A value with further digits (`precise`) is rounded up.
   const fields = new Map<string, bigint>();
   for (const [name, value] of record.entries())
     if (value instanceof Decimal && decimals?.has(name) === true)
@@ -204,8 +219,9 @@ function isInGroup(set: PolicySet, group: PackLimit['group'], action: EntityRef)
 }
 
 /**
- * Computes the largest input within all limits. Each field is lowered to its strictest limit, and fields that scale with `size`
- * shrink in proportion. Returns null if a field would not stay positive.
+ * Computes the largest input within all limits. A limit whose `trims` is `field` lowers its own field. A limit whose `trims` is
+ * `size` lowers the order's `size`, and the fields of all such limits then shrink in the same proportion. Where several limits
+ * apply, the strictest wins. Returns null if a field would not stay positive.
  */
 function trim(set: PolicySet, action: Action, input: Input): { input: Input; trims: readonly Trim[] } | null {
   const ref = cedarAction(action);

@@ -35,7 +35,10 @@ export interface GuardrailPack {
   readonly lastReview: Millis;
   readonly limits: readonly PackLimit[];
   readonly requireStopLoss: boolean;
-  /** Whether a breach should trigger a halt. The gate only reports the breach, and the host halts. */
+  /**
+   * Whether exceeding a limit that cannot be met by trimming should trigger a halt. The gate only reports this, and the host
+   * halts.
+   */
   readonly haltOnBreach: boolean;
   /** The pack's other settings, by `<section>.<key>`. Flows and alerts read them, but policies do not. */
   readonly settings: Readonly<Record<string, string | boolean>>;
@@ -45,6 +48,7 @@ export type PackResult =
   | { readonly ok: true; readonly pack: GuardrailPack }
   | { readonly ok: false; readonly problems: readonly string[] };
 
+/** How one key of a pack becomes a `PackLimit`. */
 type LimitRow = readonly [field: string, trims: PackLimit['trims'], group: PackLimit['group']];
 
 const LIMIT_KEYS: Readonly<Record<string, LimitRow>> = {
@@ -78,6 +82,7 @@ export function readPack(toml: unknown): PackResult {
     typeof reviewed === 'string' && /^\d{4}-\d{2}-\d{2}$/.test(reviewed) ? Date.parse(`${reviewed}T00:00:00Z`) : Number.NaN;
   if (!Number.isFinite(lastReview)) problems.push('last_review must be a date: write last_review = "2026-11-20"');
 
+  // Validates one key, and adds it to `limits`, `settings` or `problems`.
   const entry = (section: string, key: string, value: unknown, symbol: string | null): void => {
     const path = `${section}.${key}`;
     const shown = symbol === null ? path : `${section}.${symbol}.${key}`;

@@ -1,7 +1,8 @@
 /**
- * Decides on automatic halts by applying rules to what hosts observe. An unambiguous violation halts at once. One that could be a
- * false reading needs several reports from different sources. An operator's credential that is used abnormally triggers a freeze.
- * The watchdog keeps only a few minutes of state, and the caller signs, stores and enforces the halts.
+ * Decides on automatic halts by applying rules to what hosts observe. A *breach* is a reported safety violation, such as a bad
+ * signature. An unambiguous breach halts at once. A breach that could be a false reading needs several reports from different
+ * sources. Abnormal use of an operator's credential triggers a freeze. The watchdog keeps only a few minutes of state, and the
+ * caller signs, stores and enforces the halts.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Observed } from '../ports/index.ts';
@@ -18,10 +19,16 @@ export interface HaltRules {
   readonly breaches: Readonly<Record<string, BreachRule>>;
   readonly within: Millis;
   readonly commands: {
-    /** An operator's commands in one minute trigger a freeze if they exceed both `times` their usual rate and `min`. */
+    /**
+     * A freeze is triggered if an operator's commands in one minute exceed both `min` and the operator's usual rate multiplied by
+     * `times`.
+     */
     readonly times: number;
     readonly min: number;
-    /** Contract domains that only agents use. Such a message under an operator's name suggests a stolen credential. */
+    /**
+     * Contract domains (the first part of a contract's name) that only agents use. Such a message under an operator's name
+     * suggests a stolen credential.
+     */
     readonly agentsOnly: readonly string[];
   };
 }
@@ -74,13 +81,20 @@ export class HaltWatchdog {
     this.#rules = rules;
   }
 
-  /** Returns the halt that an observation triggers, or null. `now` must never decrease. */
+  /**
+   * Returns the halt that an observation triggers, or null. An observation of the kind `asked` is an explicit request for a halt.
+   * `now` must never decrease.
+   */
   observe(observation: Observed, now: Millis): AutomaticHalt | null {
     if (observation.kind === 'asked')
       return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
     return observation.kind === 'command' ? this.#command(observation, now) : this.#breach(observation, now);
   }
 
+  /**
+   * Checks one use of the credential of the operator `by`. `from` is the machine on which it was used now, and `home` is the
+   * machine on which it was first used.
+   */
   #command({ by, name, from, home }: Extract<Observed, { kind: 'command' }>, now: Millis): AutomaticHalt | null {
     const { times, min, agentsOnly } = this.#rules.commands;
     const freeze = (rule: string, reason: string): AutomaticHalt => ({ level: 'FROZEN', scope: null, rule, reason });

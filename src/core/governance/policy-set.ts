@@ -1,6 +1,7 @@
 /**
- * A policy set: compiled policies with their schema, guardrail packs, contracts, reviewers, and the entities that assign roles.
- * One hash identifies the set. Formatting, comments and the order of policies do not affect it, but any other change does.
+ * A policy set: compiled Cedar policies with their schema, guardrail packs (files of trading risk limits), contracts, reviewers,
+ * and the Cedar entities that assign roles. One hash identifies the set. Formatting, comments and the order of policies do not
+ * affect the hash, but any other change does.
  */
 import { assert, canonicalJson, sha256Hex } from '../kernel/index.ts';
 import type { Contract } from '../protocol/index.ts';
@@ -23,7 +24,7 @@ export interface PolicySetInput {
   readonly packs: readonly GuardrailPack[];
   /** Cedar's JSON form of the entities that every request sees. */
   readonly entities: unknown;
-  /** The reviewers who may sign the next set. */
+  /** The reviewers who may sign the activation of the set that replaces this one. */
   readonly reviewers: readonly Reviewer[];
   /** The contracts that hosts may use under this set. If it is empty, any contract is allowed. */
   readonly contracts: readonly Contract[];
@@ -78,8 +79,8 @@ export function makePolicySet(input: PolicySetInput): PolicySetResult {
 }
 
 /**
- * Attributes and tags of the set's entities that contradict the schema. They do not fail `makePolicySet`, because a stored set
- * must still open; a policy that reads one denies.
+ * Lists the attributes and tags of the set's entities that contradict the schema. They do not make `makePolicySet` fail, because
+ * a stored set must still open. A policy that reads such a value denies the request.
  */
 export function entityTypeErrors({ entities }: PolicySet): string[] {
   return entities.list().flatMap(({ ref }) => {

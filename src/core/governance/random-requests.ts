@@ -63,6 +63,10 @@ interface Constants {
   readonly extensions: Map<string, Set<string>>;
 }
 
+/**
+ * Walks Cedar's JSON form and adds every constant to `found`. A number also adds its two neighbours, and a `like` pattern adds
+ * one string that matches it.
+ */
 function collect(json: unknown, found: Constants): void {
   if (typeof json !== 'object' || json === null) return;
   for (const [name, each] of Object.entries(json)) {
@@ -139,6 +143,7 @@ export function randomRequests(
     const present = fields.filter(([, { required }]) => required !== false || random.below(2) === 0);
     return Object.fromEntries(present.map(([name, each]) => [name, value(each, depth)]));
   };
+  // Generates random attributes and parents for an entity. The list is empty if its type is undeclared or an enumeration.
   const data = (uid: Uid): readonly unknown[] => {
     const shape = root.entityTypes?.[uid.type];
     if (shape === undefined || shape.enum !== undefined) return [];

@@ -1,7 +1,7 @@
 /**
- * The contracts that a policy set pins. Agents may use only the versions that two reviewers signed, so one person cannot change a
- * contract or remove its `gated` risk in code. This module checks the compatibility of changes, and finds a host's unreviewed
- * contracts. The runtime then refuses to start such a host.
+ * A policy set pins the versions of contracts that hosts may use, and two reviewers must sign each set. One person therefore
+ * cannot change a contract in code, or remove its need for approval by the policy gate (`risk: 'gated'`). This module checks the
+ * compatibility of changes, and finds a host's unreviewed contracts. The runtime refuses to start a host that has any.
  */
 import { InvalidOptionError } from '../kernel/index.ts';
 import { type Bump, compareVersions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
@@ -41,6 +41,7 @@ export function readContract(json: unknown): ReadContract {
 export interface ContractChange {
   readonly before: Contract | null;
   readonly after: Contract;
+  /** The kind of version increase that the change requires. */
   readonly bump: Bump;
   /** Why it may not replace the active version, or null if it may. */
   readonly problem: string | null;
@@ -54,6 +55,7 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
     if (old.hash === contract.hash) return [];
     const { live, bump } = compareVersions({ schema: old.schema, terms: old }, { schema: contract.schema, terms: contract });
     const { type, minor } = contract;
+    // `live` says whether the two versions accept each other's messages, in each direction.
     const failed = [live.backward, live.forward].find(({ answer }) => answer !== 'yes');
     const why = failed === undefined || failed.answer === 'yes' ? '' : ` (${failed.path} ${failed.rule})`;
     const problem =

@@ -19,7 +19,7 @@ import {
   type Value,
 } from './values.ts';
 
-/** Attributes that the schema does not declare stay as they are. */
+/** Converts a record's attributes to their declared types. Attributes that the schema does not declare stay as they are. */
 export function typedRecord(record: RecordValue, type: RecordType | null): RecordValue {
   return type === null ? record : mapRecord(record, (name) => type.attributes.get(name) ?? null);
 }
@@ -48,7 +48,10 @@ export function toDecimal(value: Value): Decimal | null {
   return decimal(text.includes('.') ? text : `${text}.0`);
 }
 
-/** Fails when an ill-typed attribute is read, or when the record is compared as a whole. */
+/**
+ * A record in which some attributes have the wrong type. It throws when such an attribute is read, or when the record is compared
+ * as a whole.
+ */
 class IllTypedRecord extends Map<string, Value> {
   readonly errors: ReadonlyMap<string, string>;
   constructor(values: RecordValue, errors: ReadonlyMap<string, string>) {

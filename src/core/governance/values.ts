@@ -37,7 +37,10 @@ export class EntityRef {
 export class Decimal {
   /** Ten-thousandths, rounded down. */
   readonly value: bigint;
-  /** A payload's number with more than four decimal places. It lies strictly between `value` and the next ten-thousandth. */
+  /**
+   * The exact number, if a payload gave more than four decimal places, and otherwise null. It lies strictly between `value` and
+   * the next ten-thousandth.
+   */
   readonly precise: number | null;
   constructor(value: bigint, precise: number | null = null) {
     this.value = value;
