@@ -39,7 +39,10 @@ export class ActorSlot {
     this.#collector.end();
   }
 
-  /** Returns the ids that the actor generated, or null without a journal. Throws if the actor does. */
+  /**
+   * Passes one input to the actor and collects its effects in `batch`. Returns the ids that the actor generated, or null if the
+   * host has no journal. Throws if the actor throws.
+   */
   handle(input: ColdActorInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;

@@ -1,8 +1,11 @@
 /**
- * The checks of a message before it enters the inbox, the cheapest first, and those that are repeated when its turn comes. A
- * retried dead letter passes the same ones.
+ * The checks that a message must pass. `admit` runs before the message enters the inbox, and `gate` runs just before its actor
+ * handles it. A retried dead letter passes the same checks.
  *
- *   contract known · audience · signature · skew, ttl · schema, projected ──▶ inbox ──▶ not expired · halt · gate ──▶ actor
+ *   signature · contract known · audience · skew, ttl · schema ──▶ inbox ──▶ not expired · halt · gate ──▶ actor
+ *
+ * A message is *gated* if its contract has `risk: 'gated'`, and then needs an approval from the policy gate. The gate may *trim*
+ * a message, which means lowering its amounts to fit a limit.
  */
 import { HALT_MODES, type WorkPhase } from '../protocol/halt-levels.ts';
 import { fleet } from '../contracts/index.ts';
@@ -14,6 +17,7 @@ import { SKEW } from './dedupe.ts';
 import type { HaltRecords } from './halt-records.ts';
 import type { HostOptions } from './options.ts';
 
+/** A contract, and the actor (`room`) that handles its messages. */
 export interface Target {
   readonly contract: Contract;
   readonly room: string;
@@ -23,7 +27,7 @@ export interface Target {
   readonly durableMs: string;
 }
 
-/** If it is not `authentic`, the sender is unknown and gets no reply. */
+/** The result of `admit`. If `authentic` is false, the signature check failed, so the sender is unknown and gets no reply. */
 export type Admitted =
   | { readonly ok: true; readonly envelope: Envelope; readonly room: string }
   | { readonly ok: false; readonly refusal: Refusal; readonly authentic: boolean };
@@ -50,11 +54,14 @@ export class Admission {
   readonly #scopes: readonly string[];
   readonly halts: HaltRecords;
   readonly agents: Agents = new Agents();
-  /** The actors whose activities each begin a piece of work. */
+  /**
+   * The actors whose activities count as new work, which a freeze refuses. Other actors' activities continue work that was
+   * already accepted.
+   */
   readonly startingWork: Set<string> = new Set();
   readonly #readAgain: () => void;
 
-  /** `readAgain` is called when the host has missed a halt. */
+  /** The last argument is called to reread the list of halts when the host finds that it has missed one. */
   constructor(options: HostOptions, halts: HaltRecords, readAgain: () => void) {
     this.#options = options;
     this.#own = `host:${options.realm}/${options.host}`;
@@ -77,6 +84,7 @@ export class Admission {
     return (this.#lastTarget = this.#targets.get(type));
   }
 
+  /** Whether this host accepts messages that are addressed to `audience`. */
   hears(audience: string): boolean {
     if (audience === this.#own || audience.startsWith(this.#within)) return true;
     const { hears, directory } = this.#options;
@@ -85,15 +93,16 @@ export class Admission {
   }
 
   /**
-   * `signed` is the envelope to verify, which differs after a retry has changed the time. It is null for a local message, which
-   * has no signature.
+   * Checks a message on arrival. `signed` is the envelope whose signature is verified. It differs from `envelope` for a retry,
+   * which has a new time, and is null for a local message, which has no signature.
    */
   admit(envelope: Envelope, now: Millis, signed: Envelope | null = envelope): Admitted {
     const verified = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
     if (verified !== null) return { ok: false, refusal: verified, authentic: false };
     const target = this.#targets.get(envelope.type);
     if (target === undefined) return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
-    // A message for an agent that has left is judged in its turn, because it may be a duplicate of one that was handled here.
+    // `place` names the host to which the sender routed an agent's message. Such a message is admitted even if the agent has left
+    // this host, because it may be a duplicate of a message that was handled here. The move is checked after deduplication.
     if (envelope.place?.host !== this.#own && !this.hears(envelope.audience)) {
       return rejected('not-for-me', `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#own}`);
     }
@@ -106,6 +115,7 @@ export class Admission {
         `the ttl of ${envelope.type} must be ${contract.ttlMin} to ${contract.ttlMax} ms, got ${envelope.ttl}`,
       );
     }
+    // The sender used another version of the contract, so the data is projected onto this host's version.
     if (envelope.dataschema !== contract.hash) {
       if (!/^[0-9a-f]{64}$/.test(envelope.dataschema))
         return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
@@ -121,7 +131,10 @@ export class Admission {
     return rejected('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
   }
 
-  /** The last check, in the turn that passes the message to its actor. */
+  /**
+   * On the receiving side: checks that a gated message carries an approval under the active policy, and asks this host's gate
+   * again.
+   */
   gate(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     const halted = this.haltRefusal([], 'continuing');
@@ -137,7 +150,7 @@ export class Admission {
     return this.#decided(envelope, check, messageAction(envelope, now, retried));
   }
 
-  /** Obtains the approval that the receiver of a gated message requires. */
+  /** On the sending side: asks the gate about a gated message, and attaches the approval that the receiver requires. */
   approve(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     if (this.#options.gate === undefined) {
@@ -149,7 +162,7 @@ export class Admission {
     return { ...asked, envelope: { ...asked.envelope, approvals: [...envelope.approvals, approvalText(asked.decision)] } };
   }
 
-  /** The gate's decision. A gate that throws denies. */
+  /** Returns the gate's decision. The action is denied if there is no gate, or if the gate throws. */
   decide(action: Action): Decision | { readonly verdict: 'deny'; readonly id: ''; readonly policy: ''; readonly reason: string } {
     try {
       const { gate } = this.#options;
@@ -161,7 +174,11 @@ export class Admission {
     }
   }
 
-  /** Why an effect in these scopes of this host may not start now, or null. */
+  /**
+   * Why an effect in these scopes of this host may not start now, or null. `phase` says whether the effect is new work or
+   * continues accepted work. The lease, which permits the host to start effects, carries the epoch of the newest halt, and so
+   * reveals a missed halt.
+   */
   haltRefusal(scopes: readonly string[], phase: WorkPhase): Refusal | null {
     const { halt, clock } = this.#options;
     if (halt === undefined) return null;
@@ -198,7 +215,7 @@ function checkSender(envelope: Envelope, room: string, namesSender: boolean): Ad
   if (!namesSender) return { ok: true, envelope, room };
   const { sender } = envelope.data as { readonly sender: string };
   const { source, type } = envelope;
-  // `agent:<realm>/shard_abc123`, which shards shorten to `shard_abc123`.
+  // The sender may be the full source, such as `agent:<realm>/shard_abc123`, or only its path, `shard_abc123`.
   if (sender === source || sender === source.slice(source.indexOf('/') + 1)) return { ok: true, envelope, room };
   return rejected('invalid', `${type} names ${sender} as its sender, but was sent by ${source}`);
 }

@@ -1,6 +1,7 @@
 /**
- * The agents that this host has adopted, each with the directory epoch of its adoption. They are stored in the table `agent`, so
- * that a message sent to an agent's former host is answered with `moved` instead of being handled there.
+ * The agents that live on this host. The *directory* maps each agent to its host, and its *epoch* increases whenever an agent
+ * moves. Each agent is kept with the epoch at which this host adopted it, here and in the table `agent`. A message that is sent
+ * to an agent's former host is then answered with `moved` instead of being handled there.
  */
 import type { Envelope, Refusal } from '../protocol/index.ts';
 
@@ -21,7 +22,10 @@ export class Agents {
     return [...this.#since.keys()];
   }
 
-  /** The refusal of a message that the directory routed to an agent's former host, or null. */
+  /**
+   * Returns the refusal `moved` if the message was routed to an agent's former host, and otherwise null. `place` is the host and
+   * epoch that the sender used.
+   */
   moved({ id, audience, place }: Envelope): Refusal | null {
     if (place === null || (this.#since.get(audience) ?? Number.POSITIVE_INFINITY) <= place.epoch) return null;
     const detail = `message ${id} is for ${audience}, which is no longer on this host (epoch ${place.epoch}): look up its current host`;

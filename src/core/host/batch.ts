@@ -15,18 +15,19 @@ import type {
   FailedAttempt,
 } from '../ports/index.ts';
 
-export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
+// A quarter of a frame, the unit of transmission between hosts, so that four records fit into one.
+export const RECORD_BYTES_MAX: number = 256 * 1024;
 const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
 export const HOST_RECORD_VERSION = 1;
 const LINEAR_SEARCH_MAX = 8; // up to this many writes are searched linearly; most turns have fewer
 
-/** One `perform` or `cancel`, in the order given. */
+/** An actor's order to start (`perform`) or cancel an activity. */
 export type ActivityOrder =
   | {
       readonly kind: 'perform';
       readonly room: string;
       readonly key: string;
-      /** Its `flightKey`. */
+      /** The activity's key within the host, `<actor>/<key>`. */
       readonly at: string;
       readonly activity: Activity;
       /** The canonical JSON of its payload, made while the input that caused it is known. */
@@ -35,6 +36,7 @@ export type ActivityOrder =
     }
   | { readonly kind: 'cancel'; readonly room: string; readonly key: string; readonly at: string };
 
+/** A message that an actor sends. `Delivery` in `delivery.ts` routes it, which means choosing its destination. */
 export interface Send {
   readonly room: string;
   readonly draft: Draft;
@@ -43,14 +45,17 @@ export interface Send {
   readonly causation: Id | null;
   /** Once routed, at most one of the next three fields is set. */
   isRouted: boolean;
-  /** For an actor of this host. */
+  /** Set if the receiver is an actor of this host. */
   local: Message | null;
-  /** This and `pending` are sent to another host once the batch is durable. */
+  /**
+   * Set for a message to another host: `ephemeral` if the message is not durable, and `pending` if it is in the outbox. Both are
+   * sent once the batch is durable.
+   */
   ephemeral: Envelope | null;
   pending: Pending | null;
 }
 
-/** One `read` of an actor. */
+/** An actor's request to read records that are not kept in memory. */
 export interface ReadOrder {
   readonly key: string;
   readonly query: StoreQuery;
@@ -68,8 +73,8 @@ export interface AfterCommit {
 }
 
 /**
- * A class, because V8 may decide to allocate an object literal in the old generation, where a dead object keeps what it refers to
- * alive. The same holds for `Entry`.
+ * This is a class rather than an object literal for the sake of garbage collection. V8 may allocate literals directly in the old
+ * generation, where an unreachable object keeps its fields alive until a full collection. The same applies to `Entry`.
  */
 class Write implements RecordWrite {
   readonly room: string;
@@ -108,7 +113,7 @@ export class Writes {
   readonly list: RecordWrite[] = [];
   /** By key: the index of the last write with that key. Built once there are more than `LINEAR_SEARCH_MAX`. */
   #places: Map<string, number> | null = null;
-  /** By index: the previous write with the same key in another table, or -1. */
+  /** For each index in `list`, the index of the previous write that has the same key but another actor or table, or -1. */
   readonly #before: number[] = [];
   readonly #observer: WriteObserver | null;
 
@@ -134,7 +139,7 @@ export class Writes {
     return -1;
   }
 
-  /** Returns the index of the record's write, or -1 after noting that it is appended next. */
+  /** Returns the index of the record's write. If there is none, returns -1 and indexes the write that the caller then appends. */
   #lookUp(actor: string, table: string, key: string): number {
     if (this.#places === null) {
       this.#places = new Map();
@@ -154,7 +159,7 @@ export class Writes {
   }
 }
 
-/** A message that an actor has given up on. */
+/** A message that an actor has given up on, and that becomes a dead letter. */
 export interface Buried {
   readonly room: string;
   readonly envelope: Envelope;
@@ -170,12 +175,12 @@ export class Batch {
   readonly sends: Send[] = [];
   readonly timers: { readonly key: string; readonly at: Millis | null }[] = [];
   readonly orders: ActivityOrder[] = [];
-  /** The highest fence that this batch asks for, by activity. */
+  /** For each activity, the highest fencing token that this batch requests. */
   fences: Map<string, number> | null = null;
   /** Activities whose outcome this batch handles. */
   readonly finished: InFlight[] = [];
   readonly buried: Buried[] = [];
-  /** The keys of the dead letters that the current actor has resumed. */
+  /** The keys of the dead letters to remove, because the current actor has taken up their messages again. */
   settledLetters: string[] | null = null;
   readonly measures: { readonly name: string; readonly value: number }[] = [];
   readonly after: AfterCommit[] = [];
@@ -196,7 +201,7 @@ export class Batch {
     this.writes.set(actor, version, table, key, text);
   }
 
-  /** A record whose canonical JSON is known already: the host's own. */
+  /** Like `put`, for the host's own records, whose canonical JSON is already known and may be larger. */
   putText(actor: string, version: number, table: string, key: string, value: string): void {
     checkOwn(actor, table, key, value);
     this.writes.set(actor, version, table, key, value);

@@ -30,12 +30,17 @@ export class ColdReads<T> {
   readonly #answered: (error: StoreError | null) => void;
   /** By actor and table. */
   readonly #overlays = new Map<string, Map<string, Overlay>>();
-  /** Reads by their number, from `#handled` to `#requested`. */
+  /**
+   * The open reads by sequence number. `#requested` counts all reads so far, and `#handled` those whose result has been returned.
+   */
   readonly #reads = new HighChurnMap<number, Read<T>>();
   #requested = 0;
   #handled = 0;
   #unsent: Read<T>[] = [];
-  /** Durable writes that stay in the overlay until the reads that may have missed them are handled. */
+  /**
+   * Durable writes that must stay in the overlay for now, because reads that were requested earlier may have missed them. They
+   * are removed once `afterReads` reads have been handled.
+   */
   readonly #retiring: { readonly writes: readonly RecordWrite[]; readonly afterReads: number }[] = [];
 
   /** `answered` is called when `next` may have a result, or when the store has failed. */
@@ -52,11 +57,12 @@ export class ColdReads<T> {
     return this.#overlay(actor, table) !== undefined;
   }
 
-  /** Must see every write as it is made. */
+  /** Adds a write to the overlay. Call it for every write, at the moment the write is made. */
   wrote(write: RecordWrite): void {
     this.#overlay(write.room, write.table)?.set(write.key, write);
   }
 
+  /** Call when these writes have become durable. */
   durable(writes: readonly RecordWrite[]): void {
     this.#retiring.push({ writes, afterReads: this.#requested });
     this.#retire();
@@ -111,7 +117,7 @@ export class ColdReads<T> {
     return { reader: read.reader, records };
   }
 
-  /** What the store still has to be asked; null if the overlay has it all. */
+  /** The part of a read that the store still has to answer, or null if the overlay has all requested records. */
   #remainder(read: Read<T>): StoreQuery | null {
     const { query, rows } = read;
     if (!('keys' in query)) return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
@@ -122,7 +128,10 @@ export class ColdReads<T> {
     return keys.length === 0 ? null : { ...query, keys };
   }
 
-  /** Null if newer deletions have left a page short although the store has more. */
+  /**
+   * Applies the overlay to the rows from the store. Returns null if newer deletions have made a page too short although the store
+   * has more rows, so that the read must continue.
+   */
   #current({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
     const overlay = this.#overlay(query.room, query.table)!;
     const found = new Map<string, RecordWrite>();

@@ -14,7 +14,7 @@ export class Collector {
   #batch: Batch | null = null;
   #causation: Id | null = null;
   #now: Millis = 0;
-  /** Forbids what `load` may not do. */
+  /** True while the actor loads its records, when only `timer`, `put`, `read` and `measure` are allowed. */
   #loading = false;
 
   constructor(room: string, version: number, nextId: () => Id) {

@@ -1,4 +1,4 @@
-/** Tracks which of a host's commits are durable, and holds back whatever depends on the others. */
+/** Tracks which of a host's commits are durable, and delays callbacks until the commits that they depend on are durable. */
 import type { InFlight } from './in-flight.ts';
 
 export class Commits {
@@ -13,7 +13,7 @@ export class Commits {
     return this.issued - this.#durable;
   }
 
-  /** The activities whose outcomes are in those commits. */
+  /** The activities whose outcomes are in commits that are not durable yet. */
   get pendingOutcomes(): InFlight[] {
     return this.#finishing.flatMap(({ finished }) => finished);
   }
@@ -29,7 +29,7 @@ export class Commits {
     else this.#waiting.push({ sequence: this.issued, run });
   }
 
-  /** Call `release` afterwards. */
+  /** Records that all commits up to `sequence` are durable. Call `release` afterwards. */
   markDurable(sequence: number): void {
     this.#durable = sequence;
     while (this.#finishing.length > 0 && this.#finishing[0]!.sequence <= sequence) this.#finishing.shift();
@@ -40,7 +40,7 @@ export class Commits {
     while (this.#waiting.length > 0 && this.#waiting[0]!.sequence <= this.#durable) this.#waiting.shift()!.run();
   }
 
-  /** The store will report no pending commit any more, so nothing may wait for one. */
+  /** Forgets all pending commits and their callbacks. Call it when the store will no longer report on those commits. */
   reset(): void {
     this.issued = this.#durable = 0;
     this.#waiting = [];

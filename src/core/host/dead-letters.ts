@@ -1,7 +1,7 @@
 /**
- * The messages and timers that this host has given up on, with their original bytes, the reason and the attempts. The number is
- * bounded, and each eviction is recorded in the ledger. A retry passes the host's checks again, and the letter stays until it
- * has.
+ * The dead letters of a host: the messages and timers that it has given up on, with their original bytes, the reason and the
+ * attempts. Their number is bounded, and each eviction is recorded in the ledger. A retried message goes through the host's
+ * checks again, and its letter is kept until the message has passed them.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Id, type Json, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
@@ -37,12 +37,15 @@ export class DeadLetters {
     this.#unverified.add(letter.key);
   }
 
-  /** How the stored letter differs from its ledger entry, or null if it matches. */
+  /**
+   * Checks that a letter which was loaded from the store matches its ledger entry. Returns a refusal that names the difference,
+   * or null if they match. The callback returns the body of the letter's latest ledger entry.
+   */
   findTampering(letter: host.DeadLetter, witnessed: (key: string) => Json | null): Refusal | null {
     const { key, kind } = letter;
     if (!this.#unverified.has(key)) return null;
     const entry = witnessed(key) as Partial<Record<string, Json>> | null;
-    // Entries of earlier versions have fewer fields.
+    // Compare only the fields that the entry has, because earlier versions of Skein wrote fewer.
     const differs = Object.entries(attestedFields(letter)).filter(
       ([name, value]) => entry?.[name] !== undefined && entry[name] !== value,
     );
@@ -66,7 +69,8 @@ export class DeadLetters {
     const all = [...(known?.history ?? []), ...history, last];
     const { kind, room, type, source, audience, order, gated } = newLetter;
     const { error = known?.error, resume = known?.resume } = newLetter;
-    const key = newLetter.key.replaceAll(/\p{Surrogate}/gu, '\ufffd'); // a timer's key need not be storable
+    // A timer's key may contain unpaired surrogates, which the store cannot keep.
+    const key = newLetter.key.replaceAll(/\p{Surrogate}/gu, '\ufffd');
     const letter: host.DeadLetter = {
       key,
       kind,
@@ -117,9 +121,13 @@ export class DeadLetters {
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, null);
   }
 
-  /** The keys of the outgoing letters that an actor revokes with this idempotency key. */
+  /**
+   * The keys of this actor's outgoing dead letters with this idempotency key. They are dropped when the actor revokes (withdraws)
+   * that message.
+   */
   revoked(actor: string, idempotencyKey: string): readonly string[] {
-    const named = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`; // inside a string its quotes would be escaped
+    // This cannot match inside a string value, where the quotes would be escaped.
+    const named = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`;
     const all = [...this.#letters.values()].map(({ letter }) => letter);
     return all
       .filter((each) => each.kind === 'out' && each.room === actor && each.bytes?.includes(named) === true)

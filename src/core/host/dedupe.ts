@@ -1,11 +1,15 @@
 /**
  * The idempotency keys of handled durable messages, with their results. A key is written in the transaction of its message and is
- * valid for max(ttl + skew, 24 h). Keys are cold records (read from the store on demand) under a keyed hash, so only the disk
- * limits their number. A message waits for the lookup of its key unless a bounded cache can answer.
+ * valid for max(ttl + clock skew, 24 h). Keys are cold records (read from the store on demand) under a keyed hash, so only the
+ * disk limits their number. A message waits for the lookup of its key unless a bounded cache can answer. A periodic *sweep*
+ * deletes expired keys.
  *
  *   seen/<hash>                 { until, result }         one for each key
  *   seen/@<agent hash><hash>    { key, until, result }    a copy if the message was for an agent, which takes its keys when it moves
- *   seen-state/state            the secret of the hash, and the progress of the sweep for expired keys
+ *   seen-state/state            the secret of the hash, and the progress of the sweep
+ *
+ * While messages with a key are in progress, they share a `Slot` in memory. Its `name` is the key's hash, and `users` counts its
+ * references. Its `kept` is the stored record, null if there is none, or undefined while the lookup runs.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
@@ -19,7 +23,10 @@ import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 export const SKEW: Millis = 2000;
 export const KEYS_TABLE = 'seen';
 export const KEYS_STATE_TABLE = 'seen-state';
-/** Until store layout 4, keys were numbered records that were all loaded. */
+/**
+ * The table of an older storage format (before store layout 4), in which all keys were loaded at startup. Its records are
+ * converted after loading.
+ */
 export const LEGACY_KEYS_TABLE = 'dedupe';
 const KEEP_MIN: Millis = 24 * 60 * 60 * 1000;
 const SWEEP_EVERY: Millis = KEEP_MIN / 4; // the sweep reads each key about four times, and deletes it up to 6 h after it expires
@@ -42,7 +49,10 @@ interface State {
   /** When the next sweep is due, and the last key that the current one has passed. */
   readonly sweepAt: Millis;
   readonly sweptTo: string;
-  /** When the last *bare* key expires. An early version stored those: the sender's key alone, without sender and audience. */
+  /**
+   * When the last *bare* key expires. An early version of Skein stored only the idempotency key, without the sender and audience.
+   * Current keys are JSON arrays, so they start with `["`.
+   */
   readonly bareUntil: Millis;
 }
 
@@ -58,7 +68,9 @@ export class Dedupe {
   /** The store had keys when it was opened, so the cache does not know them all. */
   #hasOlderKeys = false;
   #isSweeping = false;
-  /** Legacy records that still have to be converted. Their slots answer for them until then. */
+  /**
+   * Records of `LEGACY_KEYS_TABLE` that still have to be converted. Until then, their slots stay in memory and answer lookups.
+   */
   readonly #legacy: { readonly record: string; readonly slot: Slot }[] = [];
 
   constructor(options: DedupeOptions) {
@@ -77,7 +89,7 @@ export class Dedupe {
     this.#hasOlderKeys = true;
     const state = this.#stored(until, batch);
     if (!key.startsWith('["') && until > state.bareUntil) this.#save({ ...state, bareUntil: until }, batch);
-    // An agent may move at any time, and its keys are then read from the store.
+    // An agent's keys are converted at once, because the agent may move at any time, and its keys are then read from the store.
     if (agent !== null) {
       this.inherit({ key, until, result }, agent, now, batch);
       return remove(LEGACY_KEYS_TABLE, record, batch);
@@ -90,7 +102,10 @@ export class Dedupe {
     this.#legacy.push({ record, slot });
   }
 
-  /** Starts to look up whether a message was handled before. `identityKey` is its deduplication key from `messageIdentityKey`. */
+  /**
+   * Starts to look up whether a message was handled before. `identityKey` is the full deduplication key, which includes the
+   * sender and audience. `idempotencyKey` alone is looked up too while bare keys may exist.
+   */
   lookUp(identityKey: string, idempotencyKey: string, now: Millis): Lookup {
     const mayBeBare = this.#state !== null && now < this.#state.bareUntil && !idempotencyKey.startsWith('["');
     return new Lookup(identityKey, this.#use(identityKey), mayBeBare ? this.#use(idempotencyKey) : null);
@@ -138,7 +153,7 @@ export class Dedupe {
     return { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
   }
 
-  /** Requests the lookups that were started since the last call, in batches. */
+  /** Reads the keys of all lookups that were started since the last call from the store, in batches. */
   flush(): void {
     if (this.#unrequested.length === 0) return;
     // A slot without users belongs to a message that was refused.
@@ -215,7 +230,10 @@ export class Dedupe {
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, `@${this.#recordKey(agent)}${name}`, { key, result, until });
   }
 
-  /** The state is first written with the first key, which expires at `until`. */
+  /**
+   * Returns the state, and stores an initial state if this is the first key. The first sweep is then due at `until`, when that
+   * key expires.
+   */
   #stored(until: Millis, batch: Batch): State {
     if (this.#state === null) this.#save({ secret: this.#secrets().text, sweepAt: until, sweptTo: '', bareUntil: 0 }, batch);
     return this.#state!;

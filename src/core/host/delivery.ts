@@ -1,6 +1,9 @@
 /**
- * Routes an actor's message to another actor of this host, to the outbox of a peer, or to the dead letters if the gate denies it.
- * Nothing is transmitted before its batch is durable.
+ * Routes an actor's message to another actor of this host, to the outbox for another host (a *peer*), or to the dead letters if
+ * the gate denies it. Nothing is transmitted before its batch, the effects of one turn, is durable.
+ *
+ * A message is *gated* if its contract requires an approval from the policy gate. The gate may *trim* it, which means lowering
+ * its amounts to fit a limit.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, getField, type Id, type Millis } from '../kernel/index.ts';
@@ -34,13 +37,17 @@ export class Delivery {
     this.#nextId = nextId;
   }
 
-  /** A message between two actors that an earlier incarnation did not handle. */
+  /** Restores a stored message between two actors of this host, which an earlier incarnation did not handle. */
   load(key: string, envelope: Envelope): Message {
     this.#outboxNext = Math.max(this.#outboxNext, Number(key));
     return new Message({ ...envelope, dependsOn: 0 }, key, null, null);
   }
 
-  /** Decides the destination, and writes what has to be durable. */
+  /**
+   * Chooses the destination of a message, and adds a durable message's record to the batch. It sets one of `send.local`,
+   * `send.ephemeral` and `send.pending`, unless the message is denied or must wait for an earlier one. `send.data` is null if the
+   * message is not durable. `sequence` is the number of the commit that the message depends on.
+   */
   route(send: Send, now: Millis, sequence: number, batch: Batch): void {
     send.isRouted = true;
     const { room, draft } = send;
@@ -81,6 +88,7 @@ export class Delivery {
     else send.pending = this.#dispatch(envelope, room, sendOrderingKey(send), gated, [], text, batch);
   }
 
+  /** Withdraws the actor's earlier messages with this idempotency key from the outbox and from the dead letters. */
   #revoke(actor: string, idempotencyKey: string, { id, source }: Envelope, now: Millis, batch: Batch): void {
     this.#peers.revoke(actor, idempotencyKey, batch);
     for (const letter of this.#letters.revoked(actor, idempotencyKey)) {
@@ -89,7 +97,10 @@ export class Delivery {
     }
   }
 
-  /** A message to a group always goes to the bus, which delivers it here too if this host is a member. */
+  /**
+   * Whether an actor of this host is the receiver. A message to a group address (`sk.…`) always goes to the bus, which delivers
+   * it here too if this host is a member.
+   */
   #isLocal({ type, audience }: Envelope): boolean {
     return !audience.startsWith('sk.') && this.#admission.target(type) !== undefined && this.#admission.hears(audience);
   }
@@ -101,14 +112,17 @@ export class Delivery {
     return new Message(envelope, outbox, null, null);
   }
 
-  /** Call once the batch is durable. */
+  /**
+   * Sends a routed message to another host. Call it once the batch is durable. An ephemeral gated message is dropped during a
+   * halt.
+   */
   transmit({ draft, ephemeral, pending }: Send): void {
     if (pending !== null) this.#peers.transmit(pending);
     else if (ephemeral !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null))
       this.#peers.send(ephemeral);
   }
 
-  /** As `makeEnvelope` does, in one expression: every message of a host has the same hidden class. */
+  /** Builds the envelope in one object literal, so that all messages of a host have the same hidden class in V8. */
   #makeEnvelope({ room, draft, causation }: Send, now: Millis, sequence: number): Envelope {
     const id = this.#nextId();
     let source = this.#sources.get(room);
@@ -144,10 +158,14 @@ export class Delivery {
     };
   }
 
-  /** Retries an outgoing dead letter through the gate. `enqueue` gets it if an actor of this host handles it by now. */
+  /**
+   * Retries an outgoing dead letter through the gate. If an actor of this host now handles the message, the message is passed to
+   * `enqueue`.
+   */
   redeliver(letter: host.DeadLetter, now: Millis, batch: Batch, enqueue: (message: Message) => void): Refusal | null {
     const original = { ...(JSON.parse(letter.bytes!) as Envelope), time: now, approvals: [], dependsOn: 0 };
-    // A trimmed message is denied, because only its receiver has the contract to check it.
+    // `check` always fails, which denies a message that the gate trims. Only the receiver has the contract to validate the
+    // trimmed data.
     const risk = letter.gated ? 'gated' : 'open';
     const approved = this.#admission.approve(original, { risk, check: () => false }, now, true);
     this.#decided(original.id, approved, now, batch);
@@ -164,7 +182,10 @@ export class Delivery {
     return null;
   }
 
-  /** Returns the message if it may be sent once the batch is durable, or null if it waits for an earlier one. */
+  /**
+   * Adds a message to the outbox for other hosts. Returns its entry if it may be sent once the batch is durable, or null if it
+   * waits for an earlier message with the same ordering key.
+   */
   #dispatch(
     envelope: Envelope,
     room: string,
@@ -183,7 +204,10 @@ export class Delivery {
   }
 }
 
-/** Messages with the same value reach a peer in the order in which they were sent. */
+/**
+ * The message's ordering key, or null if it has none. Messages with the same key reach a peer in the order in which they were
+ * sent.
+ */
 function sendOrderingKey({ draft: { contract, data } }: Send): string | null {
   const field = contract.orderingKey;
   const value = field === null || field === 'id' ? undefined : getField(data, field);

@@ -1,6 +1,7 @@
 /**
- * The directory of agents, in a coordination store. An agent's placement is one key, and its epoch is the revision of its last
- * move. Nothing is cached here: senders keep `Routes`, and update them when a host answers `moved`.
+ * The directory, which maps each agent to its current host, in a coordination store. An agent's placement is one key, and its
+ * epoch is the key's revision, which increases with each move. Nothing is cached here: senders keep their own routes, and update
+ * them when a host answers `moved`.
  */
 import { assert } from '../kernel/index.ts';
 import type { Directory, Placement, Register, Registered } from '../ports/index.ts';

@@ -1,4 +1,10 @@
-/** Chooses a host's next input and passes it to whatever handles it. */
+/**
+ * Chooses a host's next input and passes it to whatever handles it.
+ *
+ * An `Incarnation` has the host's sources of input: `cold` has the results of reads from the store, `urgent` has activity
+ * outcomes, local messages and ledger entries, and `intake` has the inbox of outside messages. The effects of each input are
+ * collected in a `Batch`.
+ */
 import { host } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
 import type { Refusal } from '../protocol/index.ts';
@@ -21,7 +27,11 @@ export class Dispatcher {
     this.#parts = parts;
   }
 
-  /** Actors that keep themselves busy must still receive control messages, so one goes first in every other starved turn. */
+  /**
+   * Prevents starvation of control messages when other inputs keep the host from its inbox. After `STARVED_TURNS_MAX` such turns,
+   * every second turn starts with a control message. `shift(() => true)` treats all actors as held back, which leaves only
+   * control messages.
+   */
   beginTurn({ intake, urgent }: Incarnation): void {
     this.#starvedTurns += 1;
     if (this.#starvedTurns < STARVED_TURNS_MAX || this.#starvedTurns % 2 !== 0) return;
@@ -29,7 +39,11 @@ export class Dispatcher {
     if (control !== undefined) urgent.unshift(control);
   }
 
-  /** In this order: answered reads, messages that waited for their keys, urgent inputs, timers, the inbox. */
+  /**
+   * Returns the next input, in this order of precedence: results of reads, messages that waited for the lookup of their
+   * idempotency key, urgent inputs, timers, and the inbox. `isHeld` selects the actors that get only control messages because of
+   * backpressure.
+   */
   next({ cold, intake, urgent, timers }: Incarnation, now: Millis, isHeld: (actor: string) => boolean): Input | null {
     const { failures } = this.#parts;
     const answered = cold.next();
@@ -43,17 +57,18 @@ export class Dispatcher {
     if (urgent.length > 0) return urgent.shift()!;
     for (let key = timers.due(now); key !== null; key = timers.due(now)) {
       const timer: Input = { kind: 'timer', key };
-      // An exhausted timer is already a dead letter.
+      // Skip a timer that has made its actor throw too often, because it is already a dead letter.
       if (failures.isEmpty || !failures.isExhausted(inputName(timer))) return timer;
     }
     this.#starvedTurns = 0;
     return intake.next(isHeld);
   }
 
-  /** Throws if an actor does. */
+  /** Handles one input and adds its effects to the batch. Throws if an actor throws. */
   handle(current: Incarnation, input: Input, now: Millis, batch: Batch): void {
     const { options, effects, failures, unwritten } = this.#parts;
     const { nextId } = current;
+    // These inputs only write to the ledger. They stay in `unwritten`, which survives a reload, until their batch is durable.
     if (input.kind === 'audit' || input.kind === 'key' || input.kind === 'halt')
       batch.after.push({ run: () => unwritten.delete(input) });
     switch (input.kind) {
@@ -82,6 +97,7 @@ export class Dispatcher {
         return batch.audit({ kind: 'clock.stepped', body: { by: input.by } }, nextId(), null, now);
       case 'audit':
         return batch.audit(input.entry, nextId(), null, now);
+      // A fact about a signing key, which is written to the ledger only once.
       case 'key': {
         const hash = keyFactHash(input.fact);
         if (current.keyFacts.has(hash)) return;
@@ -124,6 +140,7 @@ export function giveUp(current: Incarnation, input: Input, refusal: Refusal, now
   }
 }
 
+/** Finishes a message to another host, if it has left the outbox (`ended`). */
 function endSend({ hostActor }: Incarnation, ended: Ended | null, now: Millis, batch: Batch): void {
   if (ended !== null) hostActor.ended(ended, now, batch);
 }

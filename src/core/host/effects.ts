@@ -1,6 +1,11 @@
 /**
- * Runs the activities of a host's actors. An activity starts only after its intent is durable, and after the policy gate, the
- * halt record and the runtime's permit have allowed it, in that order. Each attempt has exactly one outcome.
+ * Runs the activities of a host's actors. An activity's *intent* is its stored request. The activity starts only after its intent
+ * is durable, and after the policy gate, the halts and the runtime's `permit` callback have allowed it, in that order. Each
+ * attempt has exactly one outcome.
+ *
+ * An `InFlight` tracks one attempt from its intent to its outcome. Its `at` is the key `<actor>/<key>`, and its `prevented` is an
+ * outcome to report instead of starting it. A *fence* is a fencing token: an actor raises it to replace an activity under the
+ * same key. In a *reload*, the host rebuilds its actors from the store after a failure, while this adapter lives on.
  */
 import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
@@ -46,7 +51,10 @@ export class EffectAdapter {
     this.#settled = settled;
   }
 
-  /** Before a reload. `recover` adopts what is in flight, and the `finished` activities whose outcomes were not committed. */
+  /**
+   * Call before a reload. Sets aside the activities in flight, and the `finished` activities whose outcomes were not committed,
+   * so that `recover` can continue them.
+   */
   suspend(finished: readonly InFlight[]): void {
     for (const flight of [...finished, ...this.#inFlight.values()]) this.#inherited.set(flight.attemptKey, flight);
     this.#inFlight.clear();
@@ -130,7 +138,11 @@ export class EffectAdapter {
     return true;
   }
 
-  /** For an intent without an outcome: runs the activity again if that is safe, and otherwise reports `unknown` to its actor. */
+  /**
+   * Recovers a stored intent that has no outcome. An attempt that survived the reload continues. Otherwise the activity runs
+   * again if that is safe, and an at-most-once activity (`once`) gets the outcome `unknown`. `findFailure` returns a refusal if
+   * this activity's outcome keeps making its actor throw.
+   */
   recover({ cancelled, ...stored }: Stored, findFailure: (flight: InFlight) => Refusal | null, batch: Batch): void {
     const at = flightKey(stored.room, stored.key);
     const inherited = this.#inherited.get(attemptKey(at, stored.fence));
@@ -160,7 +172,10 @@ export class EffectAdapter {
     if (this.#inFlight.size > ACTIVITIES_MAX) flight.prevented = OVERLOADED;
   }
 
-  /** An activity at a trading venue that has no outcome may have left an unknown position there. */
+  /**
+   * Reports a safety violation if an interrupted activity has a trading scope (`symbol/…` or `venue/…`), because it may have left
+   * an unknown trading position.
+   */
   #reportPosition(request: ActivityRequest): void {
     const { room, key } = request;
     const scopes = this.#admission().scopes(effectScopes(request));
@@ -212,7 +227,8 @@ export class EffectAdapter {
     if (flight.started || flight.outcome !== null) return;
     if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
     const attempt = flight.attemptKey;
-    // A cancelled function may take a while to stop, and must never run twice at once.
+    // A cancelled attempt with the same key and fence may still be running. This attempt then starts after it, so that the two
+    // never overlap.
     const predecessor = this.#running.get(attempt);
     if (predecessor !== undefined) return void (predecessor.successor = flight);
     const allowed = this.#authorize(flight);
@@ -236,7 +252,8 @@ export class EffectAdapter {
   }
 
   /**
-   * Returns a refusal, or the request as the gate has trimmed it. The caller starts it at once, so that no halt comes in between.
+   * Returns a refusal, or the request to run, in which the gate may have lowered (trimmed) amounts. The caller must start it at
+   * once, so that no halt can arrive after the check.
    */
   #authorize(flight: InFlight): ActivityRequest | Refusal {
     const { request } = flight;
@@ -252,6 +269,7 @@ export class EffectAdapter {
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
       if (decision.verdict === 'trim') allowed = { ...request, payload: decision.input };
     }
+    // Each halt level allows different phases: work that only winds down, work that continues, or new work.
     const phase = request.reduces === true ? 'reducing' : this.#admission().startingWork.has(request.room) ? 'new' : 'continuing';
     return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(allowed) ?? allowed;
   }
@@ -303,7 +321,10 @@ function put(batch: Batch, at: string, text: string): void {
   batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, at, text);
 }
 
-/** The ledger body of an intent or an outcome as canonical JSON, written out because every activity has two. */
+/**
+ * The ledger body of an intent or an outcome as canonical JSON. It is built by hand for speed, because every activity has two
+ * such entries.
+ */
 export function stateText(
   request: ActivityRequest,
   status: string,

@@ -1,6 +1,7 @@
 /**
- * How often each input has made its actor throw, by a name that survives a reload. It is bounded and not stored. A timer has the
- * same name each time it fires, so an old failure is forgotten when it succeeds. Modelled on the restart intensity of OTP.
+ * Counts how often each input has made its actor throw. Inputs are identified by a name that stays the same when the host reloads
+ * its actors. The counts are bounded and not stored. A timer has the same name each time it fires, so a success clears a failure
+ * that is old enough. This is modelled on the restart intensity of Erlang/OTP.
  */
 import type { Millis } from '../kernel/index.ts';
 

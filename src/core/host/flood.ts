@@ -16,7 +16,10 @@ export const FLOOD: FloodRules = { times: 10, messagesMin: 20_000 }; // above th
 
 const WINDOW_MS = 1_000;
 const LEARNING = 60; // the usual rate adapts within about a minute
-/** By priority: the multiple of the bound that is accepted. */
+/**
+ * For each priority from 0 (control) to 3 (bulk), the multiple of `#bound` that is accepted in one window. `#bound` is the number
+ * of messages per second above which a flood begins.
+ */
 const SHARE: readonly [number, number, number, number] = [Infinity, 4, 2, 1];
 
 export class FloodGuard {

@@ -1,4 +1,7 @@
-/** Keeps a host's copy of the halt record up to date: it reads the record when the host opens, follows it, and rereads it after a gap. */
+/**
+ * Keeps a host's copy of the shared log of halts up to date. It reads the log when the host opens, follows new records, and
+ * rereads the log if it has missed one.
+ */
 import type { Halt, HaltRecord } from '../ports/index.ts';
 import { HaltRecords } from './halt-records.ts';
 
@@ -14,7 +17,7 @@ export class HaltReader {
     halt?.onRecord((record) => this.#merge(record));
   }
 
-  /** Calls back at once if the host has no halt record. */
+  /** Reads the whole log. Calls back at once if the host was created without support for halts. */
   read(done: (error: Error | null) => void): void {
     if (this.#halt === undefined) return done(null);
     this.#halt.read((error, records) => {
@@ -26,8 +29,8 @@ export class HaltReader {
   }
 
   /**
-   * Call when the permission lease shows that this host has missed a halt. If the read fails, the next refused effect triggers
-   * another.
+   * Call when this host has missed a halt, which shows when its lease to start effects names a newer epoch than it knows. If the
+   * read fails, the next refused effect triggers another read.
    */
   reread(): void {
     if (this.#isRereading) return;

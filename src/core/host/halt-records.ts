@@ -1,7 +1,9 @@
 /**
- * One host's copy of the halt record: a grow-only set of halts and their ends, which merges to the same state in any order.
- * Effects are refused until the record has been read, after the permission lease has expired, and while the lease names a halt
- * that is missing here.
+ * One host's copy of the shared log of halts. It is a grow-only set, which merges to the same state in any order. A record is
+ * either a halt, or has the state `RUNNING` and ends the halt whose epoch is in its `ends`.
+ *
+ * A host also needs a *permission lease*, which allows it to start effects for a short time and names the newest epoch. Effects
+ * are refused until the log has been read, after the lease has expired, and while the lease names an epoch that is missing here.
  */
 import { assert, type MonotonicMillis } from '../kernel/index.ts';
 import { HALT_MODES, haltId, type Refusal, type WorkPhase } from '../protocol/index.ts';
@@ -21,7 +23,7 @@ export class HaltRecords {
   readonly #byScope = new Map<string, Scope>();
   #read = false;
   #epoch = 0;
-  /** The highest epoch that has arrived, also beyond a gap. */
+  /** The highest epoch that has arrived, even if earlier epochs are missing. */
   #highest = 0;
   #count = 0;
 
@@ -30,7 +32,7 @@ export class HaltRecords {
     return this.#epoch;
   }
 
-  /** The whole record has been read. From now on a scope without a halt is RUNNING. */
+  /** Call when the whole log has been read. From then on, a scope without a halt is RUNNING. */
   complete(): void {
     this.#read = true;
     this.#epoch = this.#highest;
@@ -38,7 +40,7 @@ export class HaltRecords {
 
   /** Returns whether the record was new. */
   merge(record: HaltRecord): boolean {
-    // After a gap, `epoch` does not advance until the record is read again, because the missing entry may halt another scope.
+    // After a gap, `epoch` does not advance until the log is read again, because the missing record may halt another scope.
     if (record.epoch === this.#epoch + 1) this.#epoch = record.epoch;
     this.#highest = Math.max(this.#highest, record.epoch);
     let scope = this.#byScope.get(record.scope);
@@ -96,6 +98,10 @@ function severity({ state }: HaltRecord): number {
   return state === 'RUNNING' ? 0 : HALT_MODES[state].severity;
 }
 
+/**
+ * The most severe halt in force, and the oldest among equals. A halt whose level has no `liftedBy` is permanent, even if a record
+ * claims to end it.
+ */
 function mostSevereHalt({ halts, ended }: Scope): HaltRecord | null {
   let worst: HaltRecord | null = null;
   for (const halt of halts.values()) {
@@ -106,7 +112,10 @@ function mostSevereHalt({ halts, ended }: Scope): HaltRecord | null {
   return worst;
 }
 
-/** Of two records for one halt the more severe wins, then the greater text, so that every host keeps the same one. */
+/**
+ * Whether `record` replaces `known`, which has the same scope and epoch. The more severe record wins, and then the one whose text
+ * sorts last, so that every host keeps the same record.
+ */
 function replaces(known: HaltRecord, record: HaltRecord): boolean {
   if (known.state !== record.state) return severity(record) > severity(known);
   const [before, after] = [`${known.by}\0${known.reason}\0${known.at}`, `${record.by}\0${record.reason}\0${record.at}`];

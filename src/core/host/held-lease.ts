@@ -1,6 +1,7 @@
 /**
- * Acquires, renews and releases one lease in a coordination store, with `LeaseContender`. It reports the loss of the lease at
- * once, and competes again as soon as another holder releases it. The caller supplies the time and the timers.
+ * Acquires, renews and releases one lease in a coordination store. `LeaseContender` decides when to write or wait, and this class
+ * does the I/O. It reports the loss of the lease at once, and competes again as soon as another holder releases it. A lease's
+ * *term* is `ttlMs`. The caller supplies the time and the timers.
  *
  *   read ──▶ free? write ──▶ held ──renew after a third of the term──▶ held ──release──▶ free at once
  *                 ▲            └── no renewal succeeded for a term ──▶ lost, whatever the store says
@@ -60,7 +61,10 @@ export class HeldLease {
     return this.#contender.token(this.#options.now());
   }
 
-  /** Releases the lease, or stops competing for it. After `done`, others get it at once or when its term has ended. */
+  /**
+   * Releases the lease, or stops competing for it. After `done`, another contender can acquire the lease at once, or at the end
+   * of its term if the release could not be written.
+   */
   release(done: () => void = noop): void {
     if (this.#onReleased !== null) return done();
     this.#onReleased = done;
@@ -127,6 +131,10 @@ export class HeldLease {
     });
   }
 
+  /**
+   * Call after a successful write. Sets the expiry timer, counting from the time at which the write was requested, and reports a
+   * newly acquired lease.
+   */
   #heldSince(asked: number, token: number): void {
     const { ttlMs, now, after, onHeld, onLost } = this.#options;
     if (this.#onReleased !== null || this.token === null) return; // released, or the write took longer than the lease's term
@@ -146,8 +154,8 @@ export class HeldLease {
   }
 
   /**
-   * Schedules the next step. A contender reads first, because the lease may have been renewed, or a failed write may have
-   * succeeded.
+   * Schedules the next step. Unless the lease is held, that step reads the store first, because the holder may have renewed the
+   * lease, or a write that reported an error may have succeeded.
    */
   #later(ms: Millis): void {
     this.#cancelStepTimer = this.#options.after(Math.max(1, ms), () => (this.#held ? this.#step() : this.#read()));

@@ -1,6 +1,7 @@
 /**
- * Handles the messages for the host itself: acknowledgements from peers, halt requests, the adoption of agents, and commands for
- * dead letters. A retried letter passes every check of a first delivery, and stays a dead letter until it has.
+ * Handles the messages for the host itself: acknowledgements from other hosts (*peers*), halt requests, reports of safety
+ * violations (*breaches*), agents that move to or from this host, and commands for dead letters. A retried message goes through
+ * every check of a first delivery, and remains a dead letter until it has passed them.
  */
 import { host, system } from '../contracts/index.ts';
 import type { Id, Millis } from '../kernel/index.ts';
@@ -25,7 +26,7 @@ const CONTRACTS = [
   host.ReleaseAgent,
   host.Breach,
   system.HaltIntent,
-  system.AlertEvent, // unless another actor of this host handles them
+  system.AlertEvent, // handled here unless another actor of this host registers the contract
 ];
 
 export interface HostActorParts {
@@ -35,12 +36,15 @@ export interface HostActorParts {
   readonly delivery: Delivery;
   readonly dedupe: Dedupe;
   readonly nextId: () => Id;
+  /** Reports halt requests and breaches to the code that decides on halts. */
   readonly observe: ((seen: Observed) => void) | undefined;
+  /** Returns the latest ledger entry for a dead letter, so that a letter that was modified in the store is detected. */
   readonly witnessed: HostOptions['witnessed'];
-  /** Queues a message for its actor. If it fails there again, it is a dead letter at once. */
+  /** Queues a retried message for its actor. If the actor throws again, the message becomes a dead letter at once. */
   enqueue(message: Message): void;
   /** Gives a failed timer one more attempt. */
   readmit(key: string, now: Millis): void;
+  /** Makes a timer due now. */
   fire(key: string, now: Millis): void;
 }
 
@@ -81,7 +85,8 @@ export class HostActor {
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const drops = envelope.type === host.DropDead.type;
-    // The host's own command names the operator in the subject. A peer cannot name another sender.
+    // In a command that the host sent to itself, the subject names the operator. Any other command is attributed to its source,
+    // so a peer cannot claim to be someone else.
     const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
     const body = { letter: key, done: drops ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
@@ -109,6 +114,10 @@ export class HostActor {
     return null;
   }
 
+  /**
+   * Records that the agent has moved to this host, or has left it if `since` is null. `since` is the sequence number (epoch) of
+   * the move.
+   */
   #place(agent: string, since: number | null, { id, source }: Envelope, now: Millis, batch: Batch): void {
     this.#parts.admission.agents.set(agent, since);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'agent', agent, since);
@@ -116,7 +125,10 @@ export class HostActor {
     batch.audit({ kind: 'decision', body: { agent, done, by: source } }, this.#parts.nextId(), id, now);
   }
 
-  /** Returns null if the letter is queued again, or the refusal, which is added to its history. */
+  /**
+   * Retries a dead letter, optionally from the handler step `from`. Returns null if it is queued again. Otherwise returns the
+   * refusal, which is added to the letter's history.
+   */
   retry(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
     const { letters, nextId, witnessed } = this.#parts;
     const tampering = witnessed === undefined ? null : letters.findTampering(letter, witnessed);
@@ -149,7 +161,10 @@ export class HostActor {
     );
   }
 
-  /** Handles a message to a peer that was acknowledged or has finally failed. */
+  /**
+   * Handles a message to a peer that has left the outbox. Sends the `next` message with the same ordering key, and creates a dead
+   * letter if delivery failed.
+   */
   ended({ pending, refusal, next }: Ended, now: Millis, batch: Batch): void {
     const { letters, peers, nextId } = this.#parts;
     if (next !== null) batch.after.push({ run: () => peers.transmit(next) });
@@ -192,7 +207,8 @@ export class HostActor {
       case 'in':
       case 'own': {
         const signed = JSON.parse(letter.bytes!) as Envelope;
-        // The ttl of a retried message counts from now.
+        // The envelope's `session` field tells the actor from which step to restart. The ttl of a retried message counts from
+        // now.
         const session = from === undefined || letter.resume === undefined ? signed.session : host.RESTART_PREFIX + from;
         const admitted = admission.admit({ ...signed, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;

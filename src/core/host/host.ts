@@ -1,7 +1,10 @@
 /**
- * One host: the unit of total order, identity, storage and replay. It passes inputs to its actors one at a time, commits the effects
- * of each turn as one transaction, and releases none of them before that is durable. It imports no actor, never blocks, and does all
- * I/O through ports. This file has its lifecycle, its turns and its recovery; `Incarnation` has what a reload rebuilds.
+ * One host: the unit of total order, identity, storage and replay. It passes inputs to its actors one at a time. A *turn* handles
+ * up to 64 inputs and collects their effects in a *batch*, which is committed as one transaction. No effect is released before
+ * that commit is durable. The host imports no actor, never blocks, and does all I/O through ports.
+ *
+ * This file has the host's lifecycle, turns and recovery. After a failure the host *reloads*: it discards its `Incarnation`,
+ * which has the actors, queues and timers, and builds a new one from the stored records.
  *
  *   deliver ──▶ admission ──▶ inbox ──▶ dedupe · halt · gate ──▶ actor ──▶ batch ──▶ store.commit ──▶ sends · acks · activities
  *   submit ─────────────────▶ inbox ───────────────────────────▶ actor       └─ it fails, or an actor throws: reload from records
@@ -38,7 +41,7 @@ import { StoreFailures } from './store-failures.ts';
 const INPUTS_PER_TURN = 64;
 const TURN_MS = 1; // 64 inputs of 2 ms each would otherwise block the event loop for 128 ms
 const COMMITS_PENDING_MAX = 512; // the most that the store commits as one group; beyond it, inputs wait
-const ONE_PER_TURN_MS = 60_000; // long enough for senders to offer their messages again
+const ONE_PER_TURN_MS = 60_000; // how long `#onePerTurnUntil` lasts; long enough for senders to resend their messages
 const EVIDENCE_CHARS_MAX = 4000;
 
 export class Host {
@@ -50,19 +53,22 @@ export class Host {
   readonly #queries: Queries;
   readonly #clockSteps = new ClockSteps();
   readonly #storeFailures = new StoreFailures();
-  /** `waiting`: for the store, after a failed commit. `failed`: permanently stopped. */
+  /**
+   * `waiting` means that a commit has failed, and the host waits before it reopens the store. `failed` means that it has stopped
+   * permanently.
+   */
   #phase: 'closed' | 'opening' | 'open' | 'waiting' | 'failed' = 'closed';
   /** Null until the first load begins. */
   #latest: Incarnation | null = null;
   #incarnation = 0;
-  /** The actors' state is durable or will be, so they may answer queries. It stays true after an orderly close. */
+  /** True if the actors' state is durable or will be, so that they may answer queries. It stays true after an orderly close. */
   #isLoaded = false;
-  /** What the clock is armed for; undefined after it has fired. */
+  /** The time for which the clock's alarm is set, null if it is off, or undefined after it has fired. */
   #wakesAt: Millis | null | undefined = undefined;
   #isTurnScheduled = false;
   /** Too many commits are pending. The next one that becomes durable schedules a turn. */
   #isStalled = false;
-  /** Until then each turn handles one input, to find the one whose effects could not be committed. */
+  /** Until this time each turn handles only one input, in order to find the input whose effects could not be committed. */
   #onePerTurnUntil: Millis = 0;
   /** Why the host is waiting. */
   #storeError: StoreError | null = null;
@@ -114,8 +120,9 @@ export class Host {
   }
 
   /**
-   * Queues a message for one of the actors. The sender keeps it until `acknowledge` is called with null, and until then offers it again
-   * with the same id and idempotency key. Another host is acknowledged with `host.event.ack.v1`.
+   * Queues a message for one of the actors. The sender must keep the message until `acknowledge` is called with null, and until
+   * then resend it with the same id and idempotency key. A sender on another host is acknowledged with a `host.event.ack.v1`
+   * message instead.
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
     const obstacle = this.#findObstacle(() => messageName(envelope));
@@ -125,7 +132,10 @@ export class Host {
     return delivered;
   }
 
-  /** Like `deliver`, for the requests of running activities. Their actor gets a `LocalInput`. The requests are not copied. */
+  /**
+   * Like `deliver`, for what running activities report to their actor before they end, such as a handler's finished step. The
+   * actor receives the requests as one input of the kind `local`. They are not copied.
+   */
   submit(submission: Submission, acknowledge: Acknowledge): Delivered {
     const { failures } = this.#parts;
     const obstacle = this.#findObstacle(() => submissionName(submission));
@@ -136,7 +146,10 @@ export class Host {
     return this.#current.intake.submit(submission, acknowledge);
   }
 
-  /** Records in the ledger, once, that a key was admitted, replaced or revoked, or that an authority is trusted. */
+  /**
+   * Records a fact about a signing key in the ledger, once: that the key was admitted, replaced or revoked, or that an authority
+   * is trusted.
+   */
   learnKey(fact: KeyFact): void {
     if (this.#latest?.keyFacts.has(keyFactHash(fact)) !== true) this.#record({ kind: 'key', fact });
   }
@@ -152,8 +165,9 @@ export class Host {
   }
 
   /**
-   * Answers once everything that the answer depends on is durable. The actor `host` reports on the host: see `contracts/host`. `failed`
-   * is called instead if there is no such actor, if it throws, or if the host stops without knowing what is durable.
+   * Asks an actor a question, and calls `done` once everything that the answer depends on is durable. The actor name `host`
+   * selects the host's own questions (`HostQuestion` in `contracts/host.ts`). `failed` is called instead if there is no such
+   * actor, if the actor throws, or if the host stops without knowing what is durable.
    */
   query(room: string, asked: unknown, done: Query['done'], failed: Query['failed']): void {
     this.#ask({ room, asked, read: null, done, failed });
@@ -176,7 +190,10 @@ export class Host {
     return this.#phase === 'open' ? this.#effects.running(scope) : [];
   }
 
-  /** Cancels all activities, for when the halt record can no longer be read. Without a permission lease none starts. */
+  /**
+   * Cancels all activities. Call it when the halts can no longer be read. No new activity starts either, because the host's lease
+   * to start effects is then not renewed.
+   */
   endEffects(): void {
     this.#effects.cancelAll();
   }
@@ -266,6 +283,8 @@ export class Host {
     const { peers } = current;
     peers.flush(current.nextId);
     const now = clock.now();
+    // After the store has refused a commit's data, the host commits one input at a time, so that the next refusal identifies its
+    // cause.
     const isIsolating = this.#storeFailures.isIsolating(now);
     this.#isStalled = this.#commits.pending >= (isIsolating ? 1 : COMMITS_PENDING_MAX);
     if (this.#isStalled) return;
@@ -273,6 +292,7 @@ export class Host {
     const by = this.#clockSteps.measure(now, clock.monotonic());
     if (by !== 0) current.urgent.push({ kind: 'clock', by });
     const isMaintaining = current.dedupe.maintain(now, batch);
+    // Backpressure: an actor that sends to a congested peer is held, and gets only control messages.
     const congested = peers.outbox.actorsSendingTo((audience) => peers.pressured(audience));
     const isHeld = (actor: string): boolean => congested.has(actor) || peers.outbox.holds(actor);
     const until = clock.monotonic() + TURN_MS;
@@ -294,6 +314,8 @@ export class Host {
         return this.#inputFailed(input, asError(error), batch);
       }
     }
+    // `issue` passes the batch to the store, and returns the function that releases its effects. If it throws and the batch has
+    // several inputs, the host reloads and handles them one by one to find the cause.
     let release: () => void;
     try {
       release = current.issue(batch);
@@ -412,12 +434,16 @@ export class Host {
     });
   }
 
-  /** An actor has thrown. The host reloads without the batch, records the failure, and gives the input up if it fails again. */
+  /**
+   * Handles an input whose actor has thrown. The host discards the batch, reloads, and records the failure. An input that fails
+   * again becomes a dead letter.
+   */
   #inputFailed(input: Input, error: Error, discarded: Batch): void {
     const name = inputName(input);
     const count = this.#parts.failures.add(name, this.#options.clock.now(), error.message);
     this.#options.telemetry.measure('skein_host_room_failures_total', 1);
-    // Beyond the limit, even the refusal that replaced an outcome has made the actor throw.
+    // When an activity's outcome has failed `FAILURES_MAX` times, the actor gets a refusal in its place. A higher count means
+    // that the actor threw on that refusal too, so the host stops.
     if (count > FAILURES_MAX || error instanceof NewerStoreError) return this.#fail(error);
     this.#effects.suspend(discarded.finished);
     this.#recover(() => {
@@ -444,7 +470,8 @@ export class Host {
     const { waitMs, cause } = this.#storeFailures.add(error, this.#options.clock.now());
     const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : toRefusedInput(cause));
     this.#options.telemetry.measure('skein_host_failed_commits_total', 1);
-    // After a refusal the store opens at once, so running work continues. A refused outcome is not offered again.
+    // `isRefusal` means that the store works but rejected this data. It can be reopened at once, so running activities continue.
+    // Uncommitted outcomes are delivered again, unless the input that caused the refusal is known.
     if (error.isRefusal) this.#effects.suspend(cause === null ? this.#commits.pendingOutcomes : []);
     else this.#effects.abandon();
     if (waitMs === 0 || (error.code === 'full' && !this.#waitsForSpace(error))) return this.#recover(report);

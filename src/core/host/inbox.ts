@@ -1,7 +1,7 @@
 /**
- * The bounded queue of a host's inputs, with four priority lanes for each actor. An actor that has filled a peer's outbox is
- * held: its inputs stay here, and with their senders once the inbox is full. Lane 0, for control messages and replies, is never
- * held.
+ * The bounded queue of a host's inputs, with four priority lanes for each actor. An actor is *held* while it has too many
+ * unacknowledged messages for another host. Its inputs then stay in this queue, and once the queue is full, further inputs stay
+ * with their senders. Lane 0, for control messages and replies, is never held.
  */
 import { Lanes, type Priority } from '../kernel/index.ts';
 
@@ -10,7 +10,7 @@ export const INBOX_RESERVE = 1024; // reserved for lane 0
 
 export class Inbox<T> {
   readonly #actors: { readonly name: string; readonly lanes: Lanes<T> }[] = [];
-  /** By lane, over all actors. */
+  /** The number of items in each lane, over all actors. */
   readonly #waiting: [number, number, number, number] = [0, 0, 0, 0];
   #size = 0;
   /** The actor whose turn is next, so that none starves another in the same lane. */

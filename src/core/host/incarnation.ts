@@ -40,7 +40,7 @@ import { Timers } from './timers.ts';
 
 const HOST = own.HOST_ACTOR;
 
-/** The parts of a host that survive a reload. */
+/** The parts of a host that survive a reload, which replaces one incarnation with the next. */
 export interface HostParts {
   readonly options: HostOptions;
   readonly commits: Commits;
@@ -51,7 +51,7 @@ export interface HostParts {
   readonly unwritten: Set<Input>;
 }
 
-/** Never called after the incarnation has ended. */
+/** Callbacks to the host. They are never called after the incarnation has ended. */
 export interface IncarnationEvents {
   onTimerChanged(): void;
   /** A read of cold records may be ready, or has failed. */
@@ -61,7 +61,7 @@ export interface IncarnationEvents {
 
 export class Incarnation {
   readonly actors: Map<string, ActorSlot> = new Map();
-  /** The tables that the store does not list when it opens. */
+  /** The cold tables, whose records are not loaded when the store opens, but are read on demand through `cold`. */
   readonly coldTables: readonly TableName[];
   readonly cold: ColdReads<ReadOrder | OnRecords>;
   readonly admission: Admission;
@@ -71,7 +71,7 @@ export class Incarnation {
   readonly peers: Peers;
   readonly hostActor: HostActor;
   readonly timers: Timers = new Timers();
-  /** The hashes of the facts about keys that the ledger has. */
+  /** The hashes of the facts about signing keys that are already in the ledger, so that each is recorded once. */
   readonly keyFacts: Set<string> = new Set();
   /** The inputs that go before the inbox: outcomes, messages between actors, and ledger entries. */
   urgent: Input[] = [];
@@ -127,7 +127,10 @@ export class Incarnation {
     });
   }
 
-  /** The first half of loading. Returns the first batch, which `recover` completes. Throws if an actor does. */
+  /**
+   * The first half of loading: gives each actor its records. Returns the first batch (the effects to commit together), which
+   * `recover` completes. Throws if an actor throws.
+   */
   loadActors(incarnation: number, records: readonly StoredWrite[], now: Millis): Batch {
     const { host, seed, journal } = this.#parts.options;
     this.#ids = idSource(host, incarnation);
@@ -174,13 +177,16 @@ export class Incarnation {
     // Arm at once, so that a timer which this input has moved or cancelled does not fire later in the same turn.
     this.#armTimers(batch);
     this.#requestReads(batch);
-    // What cannot be committed has to fail here, where the input that caused it is known.
+    // Check the new activity orders now, so that an invalid order fails while the input that caused it is known.
     for (let i = orders; i < batch.orders.length; i++) effects.check(batch.orders[i]!, batch);
-    // A durable message counts towards its peer's backpressure before the next input is chosen.
+    // Route durable messages (those with `data`) now, so that they count towards their peer's backpressure before the next input
+    // is chosen.
     for (let i = sends; i < batch.sends.length; i++) {
       const send = batch.sends[i]!;
       if (send.data !== null) this.#delivery.route(send, now, commits.issued + 1, batch);
     }
+    // Create dead letters for the messages that the actor gave up on, and remove the letters whose messages it has taken up
+    // again.
     for (let i = buried; i < batch.buried.length; i++) this.intake.buryOwn(batch.buried[i]!, now, batch);
     for (const key of batch.settledLetters?.splice(0) ?? []) this.hostActor.settleLetter(key, room, now, batch);
     if (ids === null) return;
@@ -188,7 +194,10 @@ export class Incarnation {
     options.journal?.record({ room, input, at: now, causation, ids }, keep ?? 'full');
   }
 
-  /** Gives a batch to the store as one transaction, or throws. Returns what releases its effects once it is durable. */
+  /**
+   * Passes a batch to the store as one transaction, or throws. Returns a function to call once the batch is durable, which sends
+   * its messages and starts its activities.
+   */
   issue(batch: Batch): () => void {
     const { options, effects, commits } = this.#parts;
     const now = options.clock.now();
@@ -206,7 +215,8 @@ export class Incarnation {
         if (!this.hasEnded) this.#events.onCommitted(error, commit);
       });
     }
-    // A local message need not wait for the commit, because the effects of its receiver wait for a later one.
+    // A message to an actor of this host need not wait for this commit, because the receiver's own effects wait for a later
+    // commit.
     for (const { local } of batch.sends) if (local !== null) this.urgent.push(local);
     return () => {
       for (const send of batch.sends) this.#delivery.transmit(send);

@@ -1,4 +1,4 @@
-/** The inputs of a host, and the names by which it recognises them after a reload. */
+/** The inputs of a host, and the names by which it recognises them after it has reloaded its actors from the store. */
 import { canonicalJson, hex, type Id, sha256, utf8 } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import type { AuditEntry, HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
@@ -18,7 +18,7 @@ export type Input =
   | { readonly kind: 'halt'; readonly record: HaltRecord }
   | { readonly kind: 'audit'; readonly entry: AuditEntry }
   | { readonly kind: 'key'; readonly fact: KeyFact }
-  /** A message to another host that no bus can carry. */
+  /** A message to another host that the bus has rejected as invalid, so that resending it cannot succeed. */
   | { readonly kind: 'unsendable'; readonly id: Id; readonly refusal: Refusal }
   /** The wall clock was stepped by this many milliseconds. */
   | { readonly kind: 'clock'; readonly by: number };
@@ -59,7 +59,7 @@ export function inputCausation(input: Input): Id | null {
   return input.kind === 'outcome' ? input.flight.request.causation : null;
 }
 
-/** The message or the activity that an input is about; null for other inputs. */
+/** Identifies the message or activity behind an input, to report that the store refused its effects. Null for other inputs. */
 export function toRefusedInput(input: Input): RefusedInput | null {
   if (input.kind === 'message') return { envelope: input.envelope };
   if (input.kind === 'local') {

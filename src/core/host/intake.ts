@@ -1,6 +1,11 @@
 /**
- * The only path of a message to its actor, also for a retried dead letter. On arrival it is admitted and queued. In its turn it
- * is deduplicated and checked against its ttl, halts and the gate. Its sender is acknowledged once the batch is durable.
+ * The only path of a message to its actor, also for a retried dead letter. On arrival, `accept` checks the message and queues it.
+ * Later, `handle` deduplicates it and checks it against its ttl, halts and the policy gate. The sender is acknowledged once the
+ * batch (the effects of the turn) is durable.
+ *
+ * In a `Message`, `outbox` is set if an actor of this host sent it, `letter` is set if it is a retry of that dead letter, and
+ * `lookup` is the lookup of its idempotency key. A message is *parked* while that lookup waits for the store. A *breach* is a
+ * safety violation that may trigger a halt.
  */
 import { host } from '../contracts/index.ts';
 import { assert, type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
@@ -34,12 +39,15 @@ export interface IntakeParts {
 
 export class Intake {
   readonly inbox: Inbox<Message | Submitted> = new Inbox();
-  /** Messages whose turn has come, in order, behind one whose key is still being looked up. */
+  /** Messages that have left the inbox but wait, in order, until the idempotency key of the first one has been looked up. */
   readonly #parked: Message[] = [];
   readonly #options: HostOptions;
   readonly #parts: IntakeParts;
   readonly #flood: FloodGuard | null;
-  /** By input, because a sender may pass the same callback for all of them. */
+  /**
+   * The callbacks that have not been called yet. They are keyed by input, because a sender may pass the same callback for all its
+   * inputs.
+   */
   readonly #unacknowledged = new HighChurnMap<Message | Submitted, Acknowledge>();
 
   constructor(options: HostOptions, parts: IntakeParts) {
@@ -66,7 +74,10 @@ export class Intake {
     return delivered;
   }
 
-  /** Requests share the lane of control messages, and so stay in order with a signal or a cancellation. */
+  /**
+   * Queues what running activities report to their actor. These requests use priority 0, like control messages, and so stay in
+   * order with a signal or a cancellation.
+   */
   submit({ number, room, requests }: Submission, acknowledge: Acknowledge): Delivered {
     const input: Submitted = { kind: 'local', number, room, requests };
     if (!this.inbox.push(room, input, 0)) return this.#inboxFull();
@@ -108,7 +119,10 @@ export class Intake {
     return this.#parked.length === 0 ? (this.inbox.shift(held) ?? null) : null;
   }
 
-  /** Holds a message back if it, or one before it, waits for its key. */
+  /**
+   * Parks a message if its own key lookup, or that of an earlier message, is unfinished. Returns true if the message is now
+   * parked.
+   */
   #park(input: Message, now: Millis): boolean {
     if (this.#parked[0] === input) {
       this.#parked.shift();
@@ -120,7 +134,7 @@ export class Intake {
     return true;
   }
 
-  /** Null if the message needs no key. */
+  /** Starts to look up the message's idempotency key. Returns null if the message needs no deduplication. */
   #lookUp(envelope: Envelope, isLocal: boolean, now: Millis): Lookup | null {
     const contract = this.#parts.admission.target(envelope.type)?.contract;
     if (contract?.durability !== 'durable') return null;
@@ -130,6 +144,10 @@ export class Intake {
     return this.#parts.dedupe.lookUp(messageIdentityKey(contract, envelope), envelope.idempotencyKey, now);
   }
 
+  /**
+   * Runs the remaining checks and passes the message to its actor. In order, it tests for a duplicate, an agent that has moved,
+   * expiry, a freeze and the policy gate.
+   */
   handle(input: Message, now: Millis, batch: Batch): void {
     if (this.#park(input, now)) return;
     const { admission, letters, hostActor, nextId } = this.#parts;
@@ -138,7 +156,7 @@ export class Intake {
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
-    // Its actor has resumed the message, or an operator has dropped it, while this retry was queued.
+    // The dead letter is gone: while this retry was queued, its actor resumed the message, or an operator dropped it.
     if (letter !== null && outbox === null && letters.get(letter) === null) return this.#settle(input, null, null, false, batch);
     const earlier = lookup?.earlier(now) ?? null;
     if (earlier !== null) {
@@ -162,7 +180,8 @@ export class Intake {
       if (gated.decision !== null)
         batch.auditText('decision', decisionText(envelope.id, gated.decision), nextId(), envelope.id, now);
       if (!gated.ok) {
-        // An approval under another policy is only outdated. A host that sends none has bypassed its own gate.
+        // A peer that sends no approval at all has bypassed its own gate, which is a breach. An approval under another policy is
+        // merely outdated.
         const remote = envelope.source.startsWith('host:') && !admission.hears(envelope.source);
         if (remote && envelope.approvals.length === 0) this.#breach('gate-bypass', envelope.source, gated.refusal.detail);
         return this.#refuse(input, gated.refusal, now, batch);
@@ -258,7 +277,7 @@ export class Intake {
     batch.after.push(new Settled(this, input, refusal, result, hasKey));
   }
 
-  /** Called only by `Settled`. */
+  /** Releases the key lookup and acknowledges the message. `Settled` calls this when the batch is durable. */
   settled(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean): void {
     if (hasKey) this.#parts.dedupe.release(input.lookup!, true);
     const { envelope, acknowledge } = input;

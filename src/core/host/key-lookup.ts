@@ -9,6 +9,7 @@ export class Slot {
   kept: StoredKey | null | undefined;
   /** True if the message was handled but that is not durable yet, so the sender must keep its copy. */
   isPending = false;
+  /** The number of references to this slot. The slot is removed when it reaches 0. */
   users = 0;
 
   constructor(name: string, kept: StoredKey | null | undefined) {
@@ -18,8 +19,8 @@ export class Slot {
 }
 
 /**
- * One message's lookup, from `lookUp` until `release`. `deed` is its deduplication key. `bare` is the slot of the same key in an
- * older storage format, if one may exist.
+ * One message's lookup, from `Dedupe.lookUp` until `Dedupe.release`. `deed` is the message's full deduplication key. `bare` is
+ * the slot of the same key in an older storage format, or null if no such key can exist.
  */
 export class Lookup {
   readonly deed: string;

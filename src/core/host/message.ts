@@ -12,9 +12,11 @@ export class Message {
   readonly acknowledge: Acknowledge | null;
   /** The key of its dead letter, if this is a retry. */
   readonly letter: string | null;
-  /** As it arrived, with the fields of other versions of its contract. A dead letter keeps this form. */
+  /**
+   * The envelope as it arrived, before fields from other versions of its contract were removed. A dead letter keeps this form.
+   */
   readonly received: Envelope;
-  /** Its idempotency key, once the lookup has started. */
+  /** The lookup of its idempotency key, or null until that lookup has started. */
   lookup: Lookup | null;
 
   constructor(
@@ -34,7 +36,10 @@ export class Message {
   }
 }
 
-/** Requests of running activities to their actor. The caller offers the same submission again after a reload. */
+/**
+ * What running activities report to their actor before they end. If the host reloads first, the caller submits the same
+ * submission again.
+ */
 export interface Submission {
   /** Counts the submissions of this process, so that the host recognises one that keeps failing. */
   readonly number: number;

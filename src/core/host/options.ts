@@ -30,47 +30,66 @@ export interface HostOptions {
   readonly clock: Clock;
   readonly bus: Bus;
   readonly activities: Activities;
-  /** With it, a host accepts only the messages of agents that it has adopted. Without it, any that an actor handles. */
+  /**
+   * Maps each agent to its current host. If it is given, the host accepts messages only for the agents that have moved to this
+   * host. Otherwise the host accepts any message that one of its actors handles.
+   */
   readonly directory?: Directory;
   readonly telemetry: Telemetry;
   /** Records the actors' inputs for replay, in the transactions of `store`. */
   readonly journal?: Journal;
-  /** The last check before an activity starts, after the gate and the halt record. */
+  /** The last check before an activity starts, after the policy gate and the halts. */
   readonly permit: Permit;
-  /** Without it, no message of risk `gated` is sent or accepted, and only `permit` decides about activities. */
+  /**
+   * The policy gate. If it is absent, messages whose contract requires approval (`risk: 'gated'`) are neither sent nor accepted,
+   * and no policy restricts activities.
+   */
   readonly gate?: Gate;
-  /** With it, activities and gated messages need the halt record to have been read, no halt, and a permission lease. */
+  /**
+   * The shared log of halts. If it is given, an activity or a message that requires approval proceeds only if the host has read
+   * the log, no halt covers it, and the host has an unexpired lease to start effects.
+   */
   readonly halt?: Halt;
-  /** Called for each command of an operator and each breach. */
+  /**
+   * Called for each event that may trigger a halt: an operator's command, a halt request, or a safety violation such as a bad
+   * signature.
+   */
   readonly observe?: (seen: Observed) => void;
   /** The halt scopes that cover this host, besides `global` and `host/<host>`. */
   readonly scopes?: readonly string[];
   /**
-   * Checks the signature, key and replay window of a message from outside. `again`: it is a retried dead letter, so the replay
-   * window already has it.
+   * Checks the signature and key of a message from outside, and that the message is not a replay of an earlier one. `again` is
+   * true for a retried dead letter, which has been seen before and must not be rejected as a replay.
    */
   readonly verify?: (envelope: Envelope, again: boolean) => Refusal | null;
-  /** Whether this host accepts messages for an audience. Default: its own address, and any that is not a host's. */
+  /**
+   * Whether this host accepts messages for an audience (a receiver's address). Default: its own address, and any address that
+   * does not name a host.
+   */
   readonly hears?: (audience: string) => boolean;
-  /** Idempotency keys that are cached in memory; the default and the most is 16,384. The others are looked up in the store. */
+  /** How many idempotency keys are cached in memory. The default and maximum is 16,384. Other keys are looked up in the store. */
   readonly idempotencyKeysMax?: number;
-  /** Unpredictable text from which a new store derives the secret that hides its idempotency keys. Default: `seed`. */
+  /** Unpredictable text. A new store derives from it the secret with which idempotency keys are hashed. Default: `seed`. */
   readonly secret?: string;
   /** On a full disk the host rejects messages and keeps trying to reopen its store, instead of stopping. */
   readonly waitsForSpace?: boolean;
   /**
-   * The body of the latest ledger entry for a dead letter, or null. A letter that was loaded from the store is compared with it
-   * before a retry, because anyone who can write to the store could change the letter. Without it, letters are trusted.
+   * Returns the body of the latest ledger entry for a dead letter, or null. Before a retry, a letter that was loaded from the
+   * store is compared with that entry, because anyone who can write to the store could change the letter. If this option is
+   * absent, letters are trusted.
    */
   readonly witnessed?: (letter: string) => Json | null;
-  /** Sheds low-priority messages when far more arrive than usual. Without it, only a full inbox rejects them. */
+  /**
+   * Sheds low-priority messages when far more arrive than usual. If this option is absent, messages are rejected only when the
+   * inbox is full.
+   */
   readonly flood?: FloodRules;
   readonly seed: string;
   /** Runs `turn` soon, once per call, never from inside another call into the host. */
   schedule(turn: () => void): void;
   /**
-   * Called when a commit is durable, and the only source of updates for projections. If `loaded` is true, `writes` is the full
-   * state after a load.
+   * Called when a commit is durable. Views that are derived from records get all their updates from this call. If `loaded` is
+   * true, `writes` is the full state after the store was loaded.
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
   /** A commit has failed, and the host continues. `refused` is the input whose effects the store has refused, if that is known. */
@@ -79,7 +98,10 @@ export interface HostOptions {
   onFailed(error: Error): void;
 }
 
-/** A message, or the outcome or the requests of an actor's activity. */
+/**
+ * The input whose effects the store refused: a message, or the outcome or progress report of the activity `key` of the actor
+ * `room`.
+ */
 export type RefusedInput = { readonly envelope: Envelope } | { readonly room: string; readonly key: string };
 
 /**
@@ -88,5 +110,8 @@ export type RefusedInput = { readonly envelope: Envelope } | { readonly room: st
  */
 export type Acknowledge = (refusal: Refusal | null, result?: Json) => void;
 
-/** Whether `deliver` took a message. A duplicate is refused with the first result if its key is cached, and otherwise acknowledged with it. */
+/**
+ * Whether `Host.deliver` queued a message. A duplicate gets the `result` of the original message. If its idempotency key is in
+ * the cache, the duplicate is refused here with that result. Otherwise it is queued, and later acknowledged with that result.
+ */
 export type Delivered = { readonly ok: true } | { readonly ok: false; readonly refusal: Refusal; readonly result?: Json };

@@ -1,10 +1,14 @@
 /**
- * Keeps durable messages to other hosts from their commit until they are acknowledged (the transactional outbox pattern). They
- * are redelivered five times with exponential backoff and full jitter, and then, or when they expire, become dead letters.
- * Messages with one ordering key go to a peer one at a time, so that a redelivery never overtakes. `Peers` does the sending.
+ * Keeps durable messages to other hosts (*peers*) from their commit until they are acknowledged (the transactional outbox
+ * pattern). A message is redelivered five times with exponential backoff and full jitter. After that, or when it expires, it
+ * becomes a dead letter. Messages with one ordering key go to a peer one at a time, so that a redelivery never overtakes.
+ * `peers.ts` does the sending.
  *
  *   add ──▶ durable ──▶ send ──▶ ack ──▶ deleted          final refusal, 5 redeliveries, or expiry ──▶ dead letter
  *                         ▲──wait, attempt is stored──┘
+ *
+ * A `Pending` is one such message. Its `order` is its ordering key, `history` lists its failed attempts, and `withheld` is the
+ * refusal of a halt that prevented its last attempt.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
@@ -16,7 +20,8 @@ import { SKEW } from './dedupe.ts';
 import type { Pending } from './pending.ts';
 
 export const REDELIVERIES_MAX = 5;
-export const PEER_PENDING_MAX = 1024; // unacknowledged messages, and their bytes, above which the sending actors are held
+// At this many unacknowledged messages for one peer, or at `PEER_BYTES_MAX`, the sending actors get only control messages.
+export const PEER_PENDING_MAX = 1024;
 export const PEER_BYTES_MAX: number = 4 * 1024 * 1024;
 /**
  * Covers a commit and a round trip on a busy machine. It doubles with every redelivery, which gives a restarting peer half a
@@ -70,8 +75,8 @@ export class Outbox {
   }
 
   /**
-   * `isFirst`: it may be sent once the batch is durable, because no earlier message has its ordering key. `data` is canonical
-   * JSON.
+   * Stores a message, whose `data` is canonical JSON. In the result, `isFirst` is true if no earlier message has the same
+   * ordering key, so that the message may be sent once the batch is durable.
    */
   add(message: Omit<Pending, Transient>, data: string, batch: Batch): { readonly pending: Pending; readonly isFirst: boolean } {
     const { envelope, room, order, gated, history } = message;
@@ -96,7 +101,7 @@ export class Outbox {
   load(table: string, key: string, value: Json, chars: number): void {
     if (table === TABLE) {
       const stored = value as unknown as Omit<Pending, Transient>;
-      // The commit that it depended on is durable, or this record would not exist.
+      // `dependsOn` is cleared, because the commit that the message depended on is durable, or this record would not exist.
       this.#add({
         ...stored,
         envelope: { ...stored.envelope, dependsOn: 0 },
@@ -111,7 +116,9 @@ export class Outbox {
     }
   }
 
-  /** The messages that a new incarnation sends at once. That does not count as a redelivery. */
+  /**
+   * The messages that wait for no earlier message. A new incarnation sends them at once, which does not count as a redelivery.
+   */
   heads(): Pending[] {
     return [...this.#pending.values()].filter((pending) => this.#isHead(pending));
   }
@@ -123,8 +130,8 @@ export class Outbox {
   }
 
   /**
-   * No acknowledgement came in time. Returns null if the message is to be sent again. `isAway`: the bus was down, so no attempt
-   * is spent.
+   * Call when no acknowledgement came in time. Returns null if the message is to be sent again. `isAway` is true if the bus is
+   * down, in which case no attempt is counted.
    */
   due(pending: Pending, now: Millis, batch: Batch, isAway: boolean): Ended | null {
     const { envelope, withheld } = pending;
@@ -147,7 +154,10 @@ export class Outbox {
     return null;
   }
 
-  /** Returns null if the message is unknown or stays in the outbox. */
+  /**
+   * Handles the answer of the host `from` to a message. Returns null if the message is unknown or stays in the outbox for another
+   * attempt.
+   */
   acknowledged(id: string, from: string, refusal: Refusal | null, now: Millis, batch: Batch): Ended | null {
     const pending = this.#pending.get(id);
     if (pending === undefined) return null;
@@ -161,7 +171,7 @@ export class Outbox {
     return null;
   }
 
-  /** Returns null if the message is unknown. */
+  /** Removes a message that can never be delivered. Returns null if the message is unknown. */
   refused(id: string, refusal: Refusal, batch: Batch): Ended | null {
     const pending = this.#pending.get(id);
     return pending === undefined ? null : this.#end(pending, refusal, batch);

@@ -1,7 +1,10 @@
 /**
- * The traffic with other hosts: sends the messages of the outbox until they are acknowledged, and acknowledges in batches what
- * has become durable here. A message for an agent goes to the host that the directory names. If that host answers `moved`, it
- * goes to the next one as soon as the directory names it.
+ * The traffic with other hosts (*peers*). This class sends the messages of the outbox until they are acknowledged, and sends
+ * batched acknowledgements for the messages that have become durable here.
+ *
+ * A message for an agent goes to the host that the *directory* names. The envelope's `place` records that host and the
+ * directory's *epoch*, which increases whenever an agent moves. If the host answers `moved`, the message is resent as soon as the
+ * directory names a newer host.
  */
 import { host } from '../contracts/index.ts';
 import { type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
@@ -14,11 +17,11 @@ import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
 const SEND = `${host.HOST_ACTOR}\u0000send/`;
-const ROUTED_MAX = 4096; // messages to agents that may still be answered `moved`; an older one waits for its redelivery
+const ROUTED_MAX = 4096; // the most messages in `#routed`; if an evicted message is answered `moved`, it waits for its redelivery
 const LOOKUPS_MAX = 1024; // the most agents with a pending directory lookup; further messages wait for their redelivery
-const SENDERS_MAX = 1024; // cached sources; enough for the actors of all peers, though not for all agents
+const SENDERS_MAX = 1024; // the size of the cache `#senders`; enough for the actors of all peers, though not for all agents
 
-/** The messages that wait until the directory has placed their agent. */
+/** The messages that wait until the directory names their agent's host. `end` stops watching the directory. */
 interface DirectoryLookup {
   readonly waiting: Map<string, Envelope>;
   readonly end: () => void;
@@ -35,7 +38,7 @@ export class Peers {
   /** By source: the address of its host, or null. */
   readonly #senders = new Map<string, string | null>();
   readonly #routes = new Routes();
-  /** By id, the oldest first: the messages that were sent to an agent's known host. */
+  /** The messages that were sent to an agent's known host, with the epoch that was used. They are keyed by id, oldest first. */
   readonly #routed = new Map<string, { readonly envelope: Envelope; readonly epoch: number }>();
   /** By agent. */
   readonly #lookups = new Map<string, DirectoryLookup>();
@@ -53,7 +56,8 @@ export class Peers {
   /** The host that keeps this message until it is acknowledged, or null if the sender is local or uses a callback. */
   sender({ source, place }: Envelope): string | null {
     const peer = this.#senderHost(source);
-    // A message with a place went over the bus even if this host sent it, because the agent has moved here.
+    // If this host sent the message itself but `place` is set, the message came over the bus because its agent has moved here, so
+    // it still needs an acknowledgement.
     return peer === this.#own && place === null ? null : peer;
   }
 
@@ -82,7 +86,10 @@ export class Peers {
     else this.#sendTo(envelope, known);
   }
 
-  /** Sends a message of the outbox. A halt withholds a gated message, whose ttl and attempts still run out. */
+  /**
+   * Sends a message of the outbox, and sets its redelivery timer. During a halt, a message that requires policy approval
+   * (`gated`) is not sent, but its ttl and attempts still run out.
+   */
   transmit(pending: Pending): void {
     const { envelope, gated } = pending;
     if (this.outbox.get(envelope.id) !== pending) return;
@@ -123,7 +130,7 @@ export class Peers {
     return ended;
   }
 
-  /** Removes the messages that an actor revokes. */
+  /** Removes the messages that an actor withdraws, and sends those that were queued behind them. */
   revoke(actor: string, idempotencyKey: string, batch: Batch): void {
     const ended = this.outbox.revoke(actor, idempotencyKey, batch);
     this.#clear(ended);
@@ -143,7 +150,7 @@ export class Peers {
     this.#options.bus.send({ ...envelope, place });
   }
 
-  /** The message is sent once the directory has a placement after this epoch. */
+  /** Waits until the directory names a host for the agent with an epoch later than `epoch`, and then sends the message. */
   #lookUp(envelope: Envelope, epoch: number): void {
     const { audience, id } = envelope;
     const lookup = this.#lookups.get(audience);
@@ -166,7 +173,8 @@ export class Peers {
 
   #moved(id: string, epoch: number | undefined, batch: Batch): void {
     const routed = this.#routed.get(id);
-    // Ignore an answer about an earlier copy. If the message is no longer tracked, its redelivery resolves the host.
+    // Ignore the answer if the message has since been resent under another epoch. If the message is no longer tracked, its next
+    // redelivery finds the host.
     if (routed === undefined || routed.epoch !== epoch) return;
     const { envelope } = routed;
     const hasNewerRoute = this.#routes.moved(envelope.audience, epoch);

@@ -7,6 +7,7 @@ export interface Pending {
   readonly room: string;
   /** The contract and the value of its ordering key, or null if it is unordered. */
   readonly order: string | null;
+  /** True if its contract requires an approval from the policy gate. */
   readonly gated: boolean;
   readonly bytes: number;
   /** Redeliveries so far. */
@@ -14,6 +15,6 @@ export interface Pending {
   history: readonly host.DeadTry[];
   /** Key of the timer that waits for its acknowledgement, once there is one. */
   timer: string | null;
-  /** The halt that withheld its last attempt. */
+  /** The refusal of the halt that prevented the last attempt to send it, or null. */
   withheld: Refusal | null;
 }

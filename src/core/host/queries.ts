@@ -1,6 +1,6 @@
 /**
- * The queries and record reads that a host has not answered yet. An answer waits until the state behind it is durable, and a query
- * that a reload interrupts is asked again.
+ * The queries and record reads that a host has not answered yet. An answer waits until the state behind it is durable. If the
+ * host reloads its actors in the meantime, the query is asked again.
  */
 import { host as own } from '../contracts/index.ts';
 import { assert, ClosedError } from '../kernel/index.ts';
@@ -34,7 +34,10 @@ export class Queries {
     this.#phase = phase;
   }
 
-  /** Without an incarnation the query waits for `answerAll` or `failAll`. */
+  /**
+   * Adds a query. `loaded` is null while the host has not loaded its actors, and the query then waits for `answerAll` or
+   * `failAll`.
+   */
   add(query: Query, loaded: Incarnation | null): void {
     this.#open.add(query);
     if (loaded !== null) this.#answer(query, loaded);
@@ -67,6 +70,8 @@ export class Queries {
     try {
       assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
       if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
+      // A query without an actor (`slot`) is for the host itself. Its question `handled` lists an agent's idempotency keys, which
+      // are read from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
       else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);

@@ -27,6 +27,7 @@ export interface ReplayOptions {
   readonly rooms: readonly (() => Actor)[];
   readonly seed: string;
   readonly host: string;
+  /** The journal of the incarnation to replay. */
   readonly life: JournaledIncarnation;
   /** The whole ledger, or at least the entries of this incarnation. */
   readonly entries: readonly LedgerEntry[];
@@ -80,10 +81,12 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
   for (const commit of commits) {
     const written = ledger.get(commit.sequence) ?? [];
     entry = written[0]?.header.index ?? entry;
-    if (commit.inputs.length === 0) continue; // written by the host itself, or the initial records of a fork
+    // Such a commit was written by the host itself, or has the initial records of a forked history.
+    if (commit.inputs.length === 0) continue;
     const batch = new Batch();
     const found = feedAll(commit, slots, { host, incarnation, records }, batch) ?? compareWrites(commit, batch);
     if (found !== null) return diverged({ entry, commit: commit.sequence, ...found });
+    // Compare only the ledger entries that actors wrote, which have ids that the actors generated. The host wrote the others.
     const drawn = new Set(commit.inputs.flatMap(({ ids }) => ids as readonly string[]));
     const own = written.filter(({ header }) => drawn.has(header.id));
     const differing = compareEntries(own, batch, entry);
@@ -167,7 +170,10 @@ function compareRecords(commit: JournaledCommit, batch: Batch): Difference | nul
   return null;
 }
 
-/** A commit keeps only the last order for each key. Cancellations and outcomes are written by the host, and are not compared. */
+/**
+ * Compares the activities that the actors requested with the stored requests (intents). A commit keeps only the last request for
+ * each key. Cancellations and outcomes are written by the host, and are not compared.
+ */
 function compareIntents(commit: JournaledCommit, batch: Batch): Difference | null {
   const intents = new Map<string, string>();
   for (const { room, table, key, value } of commit.writes) {
@@ -184,12 +190,16 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
     if (then !== now) return { what: `activity ${at}`, ...aroundDifference(then, now) };
     intents.delete(at);
   }
-  // After a load, the host itself restarts the activities that were in flight.
+  // Any remaining intent was stored originally but not requested in the replay. That is expected only after a load, when the host
+  // itself restarts the activities that were in flight.
   const [at] = commit.inputs.some(({ input }) => input.kind === 'load') ? [] : intents.keys();
   return at === undefined ? null : { what: `activity ${at}`, expected: clipped(intents.get(at)!), actual: 'not intended' };
 }
 
-/** Compares local and outgoing messages, except those that the host retried. The gate may have trimmed or denied a gated one. */
+/**
+ * Compares the durable messages that the actors sent with the stored ones, except those that the host retried. For a `gated`
+ * message, only the type and sender are compared, and it may be missing, because the policy gate may have changed or denied it.
+ */
 function compareMessages(commit: JournaledCommit, batch: Batch): Difference | null {
   const stored = commit.writes.flatMap(({ room, table, value }): { readonly what: string; readonly text: string }[] => {
     if (room !== HOST || value === null || (table !== 'outbox' && table !== 'peer-outbox')) return [];

@@ -1,7 +1,8 @@
 /**
- * Decides whether a staged resume may continue. As many activities as the stage allows at once must succeed, with their 95th
- * percentile within the objective if there is one. An error rate of 1 % or more halts again. The halt record stores the current
- * stage.
+ * A halted scope can be resumed in stages, each of which allows a larger share of the usual concurrency. This file decides
+ * whether to stay in a stage, go to the next, or halt again. A stage ends when as many activities have finished as it allows at
+ * once. The scope is halted again if 1 % or more of them fail, or if the 95th percentile of their durations exceeds an optional
+ * objective. The halt log stores the current stage.
  */
 const ACTIVITIES_PER_ERROR = 100; // one error in this many halts again
 

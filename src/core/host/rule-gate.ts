@@ -1,6 +1,7 @@
 /**
- * A gate of plain rules: the first match decides, and an action without a match is denied. It serves a runtime that allows its
- * own work, and tests. Equal rules have the same policy hash on every host.
+ * A policy gate of plain rules instead of Cedar policies. The first matching rule decides, and an action without a match is
+ * denied. It is used by tests, and by runtimes that only need to allow their own activities. Equal rules have the same policy
+ * hash on every host.
  */
 import { assert, canonicalJson, sha256Hex } from '../kernel/index.ts';
 import type { Action, Decision, Gate } from '../ports/index.ts';

@@ -1,6 +1,7 @@
 /**
- * How a host continues after a failed commit: how long it waits before it reloads, and which input the store refuses. After a refusal the
- * host commits one input at a time for a while, so that the next refusal names its cause.
+ * Decides how a host continues after a failed commit: how long it waits before it reloads its state, and which input caused the
+ * failure. A *refusal* means that the store works but rejected the commit's data. After a refusal the host is *isolating* for a
+ * while: it commits one input at a time, so that the next refusal identifies the input.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { StoreError } from '../ports/index.ts';
@@ -22,7 +23,10 @@ export class StoreFailures {
     return now < this.#isolatesUntil;
   }
 
-  /** Counts a failure. `waitMs` is 0 for the first of a series. `cause` is the input that the store has refused, if that is known. */
+  /**
+   * Counts a failure. `waitMs` is 0 for the first failure of a series, unless the disk is full. `cause` is the input that the
+   * store has refused, if that is known.
+   */
   add(error: StoreError, now: Millis): { readonly waitMs: number; readonly cause: Input | null } {
     const isRepeated = now < this.#wait.until + WAIT_MS_MAX;
     const waitMs = isRepeated ? Math.min(Math.max(2 * this.#wait.ms, WAIT_MS), WAIT_MS_MAX) : error.code === 'full' ? WAIT_MS : 0;

@@ -4,7 +4,9 @@
  */
 import { type Millis, HighChurnMap } from '../kernel/index.ts';
 
-const STALE_MAX = 1024; // stale entries beyond the armed ones; a distant deadline that moves with each message would otherwise fill the memory
+// The heap is compacted when stale entries outnumber armed timers by this much; otherwise a timer that is moved with each message
+// would fill the memory.
+const STALE_MAX = 1024;
 
 interface Entry {
   readonly at: Millis;
