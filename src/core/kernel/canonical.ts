@@ -1,6 +1,7 @@
 /**
- * Canonical JSON (RFC 8785): equal values have equal text, and so equal hashes. Unlike the RFC it also accepts unpaired surrogates,
- * which it escapes. Callers' values pass `copyJson` first, so anything here that is not JSON is a broken invariant.
+ * Canonical JSON (RFC 8785): equal values have equal text, and so equal hashes. Unlike the RFC it also accepts unpaired
+ * surrogates, which it escapes. Values from users have already been validated by `copyJson` in `copy.ts`, so a value that is not
+ * JSON indicates a bug in Skein.
  */
 import { assert } from './assert.ts';
 

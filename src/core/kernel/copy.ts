@@ -46,7 +46,10 @@ export function getField(value: unknown, key: string): unknown {
   return isObject && Object.hasOwn(value, key) ? (value as Readonly<Record<string, unknown>>)[key] : undefined;
 }
 
-/** Also true for object literals of another realm, such as a test runner's sandbox. */
+/**
+ * Whether the value is a plain object. Also true for object literals from another JavaScript global context, such as a test
+ * runner's sandbox.
+ */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);

@@ -14,7 +14,10 @@ export class SkeinError extends Error {
     this.retryable = options.retryable ?? false;
   }
 
-  /** Includes `InvalidOptionError`, which has to extend `TypeError`. */
+  /**
+   * Makes `instanceof SkeinError` true for an `InvalidOptionError` too, which cannot extend this class because it extends
+   * `TypeError`.
+   */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return super[Symbol.hasInstance](value) || (this === SkeinError && value instanceof InvalidOptionError);
   }
@@ -143,7 +146,7 @@ export function errorMessage(thrown: unknown): string {
   }
 }
 
-/** The codes of the operating system, of a store and of `StorageError`. */
+/** The error codes for a full disk, as the operating system, a host's store and `StorageError` report it. */
 const DISK_FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'full', 'disk-full']);
 
 function isDiskFull(cause: unknown): boolean {

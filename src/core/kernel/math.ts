@@ -5,7 +5,8 @@
  */
 import { assert } from './assert.ts';
 
-const LN2_HIGH = 0.6931471803691238; // its low bits are zero, so that k * LN2_HIGH is exact for every exponent
+// Ln 2 is split into two parts; the low bits of this part are zero, so that k * LN2_HIGH is exact for every exponent k.
+const LN2_HIGH = 0.6931471803691238;
 const LN2_LOW = 1.9082149292705877e-10;
 
 // Series coefficients, precomputed because a division costs ten times as much as a multiplication.
@@ -28,6 +29,7 @@ export function naturalLog(x: number): number {
     mantissa /= 2;
     exponent += 1;
   }
+  // With x = mantissa * 2^exponent, ln(mantissa) = 2 * (s + s^3/3 + s^5/5 + ...).
   const s = (mantissa - 1) / (mantissa + 1);
   const z = s * s;
   let sum = 0;
@@ -35,7 +37,7 @@ export function naturalLog(x: number): number {
   return exponent * LN2_HIGH + (2 * s * (1 + sum) + exponent * LN2_LOW);
 }
 
-/** e to the x, for x in -700..700. */
+/** e to the x, for x in -700..700. It splits x into k * ln 2 + r, sums the Taylor series of e^r, and multiplies by 2^k. */
 export function naturalExp(x: number): number {
   if (!(x >= -700 && x <= 700)) assert(false, `exponent ${x} is outside the range -700 to 700`);
   const k = Math.round(x / Math.LN2);

@@ -25,7 +25,7 @@ export type ActivityKind = 'pure' | 'idempotent' | 'once';
  * produces exactly one outcome.
  */
 export interface Activity<P = unknown> {
-  /** The function to call, from the host's `activities.table`. */
+  /** The name of the function to call, in the table of activities that the host was opened with. */
   readonly name: string;
   readonly kind: ActivityKind;
   readonly payload: P;
@@ -37,7 +37,7 @@ export interface Activity<P = unknown> {
   readonly deadline: Millis | null;
   /** Additional halt scopes, such as `agent/a17` or `venue/x`. At most 16. */
   readonly scopes?: readonly string[];
-  /** The activity only winds work down, so it may start while its scope is draining (`REDUCING`). */
+  /** Set if the activity only winds work down. It may then start under a halt of the level `REDUCING`, which drains a scope. */
   readonly reduces?: true;
   /** The message that the activity is for. Default: the message being handled. */
   readonly causation?: Id | null;
@@ -53,7 +53,9 @@ export type Outcome<R = unknown> =
   | {
       readonly status: 'refused';
       readonly refusal: Refusal;
-      /** Set if the policy gate requires approval: the reason for the approver. */
+      /**
+       * Set if the activity was refused because the policy gate requires a person's approval. The text tells the approver why.
+       */
       readonly ask?: string;
       /** Set if a freeze covers the activity. */
       readonly isFrozen?: true;
@@ -99,8 +101,8 @@ export interface Draft<T = unknown> {
   /** Messages with the same key, contract, sender and audience are handled once. Default: the message id. */
   readonly idempotencyKey?: string;
   /**
-   * The idempotency key of an earlier message from this actor to another host. If that message has not been accepted yet, it is
-   * discarded, even if it is already a dead letter.
+   * Withdraws an earlier message from this actor to another host, identified by its idempotency key. If that message has not been
+   * accepted yet, it is discarded, even if it is already a dead letter.
    */
   readonly revokes?: string;
   /** Time to live in ms. Default: the contract's `ttlMax`. */
@@ -128,15 +130,18 @@ export interface FailedAttempt extends Refusal {
 export interface Diagnosis {
   /** The class, the stack and the cause of what a handler threw last. */
   readonly error?: ErrorInfo;
-  /** Present if a fleet or flow has kept the message's steps, so that a retry continues it. */
+  /** Present if a fleet or flow has kept the results of the handler's finished steps, so that a retry continues after them. */
   readonly resume?: {
     /** The id of the message. */
     readonly message: string;
     /** The step or call that failed. */
     readonly step?: string;
-    /** The stored steps did not match the handler. If they still do not, a retry starts again. */
+    /**
+     * Set if the stored steps did not match the handler's code. If they still do not match at a retry, the handler starts from
+     * the beginning.
+     */
     readonly isMismatch?: true;
-    /** The message was cancelled, and one of its compensations failed. */
+    /** Set if the message was cancelled, and one of its compensations (the functions that undo finished steps) failed. */
     readonly isCompensating?: true;
   };
 }
@@ -193,9 +198,12 @@ export interface Actor<I = ActorInput, Q = unknown, A = unknown> {
   readonly recordVersion: number;
   /** The contracts of the messages that this actor handles. */
   readonly contracts: readonly Contract[];
-  /** Tables whose records are not passed to `load`. See `ColdActor`, which reads them on demand. Default: none. */
+  /** Tables whose records are not passed to `load`. An actor reads them on demand: see `ColdActor`. Default: none. */
   readonly coldTables?: readonly string[];
-  /** Each of its activities begins a piece of work, so none starts under `skein freeze`. Default: they continue accepted work. */
+  /**
+   * Set if each of this actor's activities begins new work, so that none of them starts under `skein freeze`. By default,
+   * activities count as continuing work that was already accepted, which a freeze allows.
+   */
   readonly startsWork?: true;
   /** Rebuilds the state from records sorted by table and key. Only `timer`, `put` and `measure` are allowed on `out`. */
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void;

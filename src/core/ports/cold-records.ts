@@ -1,6 +1,7 @@
 /**
- * Cold records: records that stay in the store until an actor asks for them by key, so that memory and startup time follow what is
- * active. The types extend those of `actor.ts`, so an actor that never reads does not have to handle them.
+ * Cold records: records that stay in the store until an actor asks for them by key, so that memory use and startup time depend
+ * only on the active data. The types here extend those of `actor.ts`, so an actor without cold tables does not have to handle
+ * them.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from './actor.ts';
@@ -45,7 +46,7 @@ export interface ColdEffects extends Effects {
   read(key: string, query: RecordQuery): void;
 }
 
-/** An actor that keeps some tables out of memory and reads their records on demand. It can be used wherever a `Actor` can. */
+/** An actor that keeps some tables out of memory and reads their records on demand. It can be used wherever an `Actor` can. */
 export interface ColdActor<Q = unknown, A = unknown> extends Actor<ColdActorInput, Q, A> {
   readonly coldTables: readonly string[];
   /** Rebuilds the state from the records of all other tables. `read` is allowed here too. */
@@ -67,7 +68,10 @@ export function queryProblem(query: RecordQuery): string | null {
   return `\`limit\` must be an integer from 1 to ${READ_RECORDS_MAX}, got ${String(limit)}`;
 }
 
-/** A lone surrogate has no UTF-8 form, so two different keys would be stored as one. */
+/**
+ * Whether the value is a string that can be a key. A lone surrogate is rejected: it has no UTF-8 form, so two different keys
+ * would be stored as one.
+ */
 export function isKey(text: unknown): text is string {
   return typeof text === 'string' && !/\p{Surrogate}/u.test(text);
 }

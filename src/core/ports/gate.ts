@@ -7,7 +7,8 @@ import type { Millis } from '../kernel/index.ts';
 /** A message or an activity that is submitted for a policy decision. */
 export interface Action {
   /**
-   * `message`: an incoming or outgoing message whose contract has the risk `gated`. `effect`: an activity that is about to start.
+   * `message`: an incoming or outgoing message whose contract requires approval (`risk: 'gated'`). `effect`: an activity that is
+   * about to start.
    */
   readonly kind: 'message' | 'effect';
   /** Identifies the action. It stays the same if the action is submitted again. */

@@ -19,7 +19,7 @@ export interface HaltRecord {
   readonly epoch: number;
   /** `RUNNING` ends the halt named by `ends`. Any other state is a halt, which stays in force until it is ended. */
   readonly state: HaltState;
-  /** For `RUNNING`, the epoch of the halt in this scope that it ends. A `KILLED` halt cannot be ended. */
+  /** For `RUNNING`, the epoch of the halt that this record ends, in the same scope. A `KILLED` halt cannot be ended. */
   readonly ends?: number;
   /** For a cluster-wide halt or its resumption, the halt's epoch in the cluster, which is the number that operators see. */
   readonly clusterEpoch?: number;
@@ -55,7 +55,10 @@ export type Observed =
     }
   | {
       readonly kind: 'breach';
-      /** The kind of violation: `bad-signature`, `gate-bypass`, `unknown-position`, or a code that the reporter chooses. */
+      /**
+       * The kind of safety violation: `bad-signature`, `gate-bypass` (a host skipped its policy gate), `unknown-position` (an
+       * interrupted trade has an unknown result), or a code that the reporter chooses.
+       */
       readonly breach: string;
       /** The scope to halt, or null for the host that observed the violation. */
       readonly scope: string | null;

@@ -1,6 +1,7 @@
 /**
- * Reads a host's ledger and journal from outside the host, by key or in pages, so that no caller needs memory for all of it.
- * Pruning is planned here and carried out by the store when the plan is committed as a ledger entry of kind `erasure`.
+ * Reads a host's ledger and journal from outside the host, by key or in pages, so that no caller needs memory for all of it. This
+ * port only plans a pruning. The store carries the plan out when it is committed as a ledger entry of kind `erasure`. A message
+ * is *open* until its handling has finished, and the history of an open message is never pruned.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { JournaledCommit, JournalInput } from './journal.ts';
@@ -16,7 +17,7 @@ export interface PlacedInput extends JournalInput {
   readonly place?: number;
 }
 
-/** `cursor` is opaque, and null on the last page. A page may be empty. */
+/** One page of the result of `History.mentions`. `cursor` is opaque, and null on the last page. A page may be empty. */
 export interface MentionsPage {
   readonly inputs: readonly PlacedInput[];
   readonly entries: readonly LedgerEntry[];
@@ -32,7 +33,10 @@ export interface CommitsPage {
 export interface PruneRecord {
   /** Journaled inputs from before this time are removed, except those of open messages. */
   readonly before: Millis;
-  /** The ledger entries that are reduced to their leaf hashes, as ascending ranges that exclude their end. */
+  /**
+   * The indexes of the ledger entries whose content is removed, so that only their Merkle leaf hashes remain. They are given as
+   * ascending ranges that exclude their end.
+   */
   readonly pruned: readonly (readonly [from: number, to: number])[];
 }
 
@@ -51,9 +55,14 @@ export interface PrunePlan {
 
 export interface History {
   /**
-   * Finds the inputs and ledger entries that mention any of `keys`. An input matches by its causation, by the ids in its
-   * activity, timer or `handlerRequests` keys, or by its message's id, correlation, causation or idempotency key. An entry
-   * matches by its causation or by the ids in its body. The cost depends on the size of the result, not of the history.
+   * Finds the inputs and ledger entries that mention any of `keys`, which are ids or idempotency keys. An input matches in any of
+   * these ways:
+   * - Its causation, the id of the message that led to it, is one of the keys.
+   * - It is a message whose id, correlation, causation or idempotency key is one of the keys.
+   * - One of the ids occurs in the key of its activity, of its timer, or of one of its `handlerRequests`.
+   *
+   * A ledger entry matches by its causation or by the ids in its body. The cost depends on the size of the result, not of the
+   * history.
    */
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void;
   /** Returns commits in order, including every commit with an input between `from` and `to`. Others may be included too. */
@@ -66,7 +75,10 @@ export interface History {
   planPrune(before: Millis, done: HistoryDone<PrunePlan>): void;
 }
 
-/** The requests of a flow's handlers in an input. The `key` of each is `<agent>/<message id>`. Older journals have them in a message. */
+/**
+ * Returns the requests in a journaled input that running handlers made to their flow, such as storing a step's result. The `key`
+ * of each request is `<agent>/<message id>`. Older journals have these requests in a message instead of a local input.
+ */
 export function handlerRequests(input: JournalInput['input']): readonly Readonly<Record<string, unknown>>[] {
   const isReport = input.kind === 'message' && input.envelope.type === 'flow.intent.report.v1';
   const { requests } = (isReport ? input.envelope.data : input) as { readonly requests?: unknown };

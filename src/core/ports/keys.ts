@@ -1,4 +1,7 @@
-/** The port for signing keys: signing, verification and key rotation. */
+/**
+ * The port for signing keys: signing, verification and key rotation. A *member* is a host or an agent, and the *membership log*
+ * is the shared, signed list of the members' public keys.
+ */
 import type { Millis } from '../kernel/index.ts';
 import type { Refusal, Rotation, Signer, SigningContext } from '../protocol/index.ts';
 
@@ -16,8 +19,8 @@ export interface Keys {
   /** Whether the member's key is old enough that its successor should be announced. */
   rotationDue(member: string, now: Millis): boolean;
   /**
-   * Creates the membership log record that announces a successor key, without changing any state. The new key starts signing once
-   * the record has been in the log for `KEY_ANNOUNCED`.
+   * Creates the membership log record that announces a successor key, without changing any state. The new key starts signing
+   * after the record has been in the log for a fixed period (`KEY_ANNOUNCED` in `core/protocol`).
    */
   rotate(member: string, now: Millis): Rotation;
   /** Verifies a signature as of `at`, against the part of the membership log that has been read. Returns null if it is valid. */
@@ -27,8 +30,8 @@ export interface Keys {
 }
 
 /**
- * The key seed cannot be used. `exposed`: other users can read it. `damaged`: it is corrupt. `unavailable`: it cannot be read or
- * written.
+ * The secret seed from which the keys are derived cannot be used. `exposed`: other users can read it. `damaged`: it is corrupt.
+ * `unavailable`: it cannot be read or written.
  */
 export class KeysError extends Error {
   override readonly name: string = 'KeysError';

@@ -76,12 +76,15 @@ export class NewerStoreError extends StoreError {
 }
 
 /**
- * One host's partition of the storage. After a commit fails, all later commits fail until the store is reopened. Calling `open`
- * on an open store is allowed: a host uses it to discard its in-memory state and reload what was committed.
+ * One host's part of the storage. After a commit fails, all later commits fail until the store is reopened. Calling `open` on an
+ * open store is allowed: a host uses it to discard its in-memory state and reload what was committed.
  */
 export interface Store {
   readonly survives: Survives;
-  /** The records of the `cold` tables are left out, and their number does not affect the cost of opening. */
+  /**
+   * Opens the store and returns its records, except those of the `cold` tables, which are read on demand with `readRecords`. The
+   * number of cold records does not affect the cost of opening.
+   */
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void;
   /**
    * Reads records of any table. The answers reflect every commit that was acknowledged before the call, and may reflect later ones.

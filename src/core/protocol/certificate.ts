@@ -1,7 +1,7 @@
 /**
- * Delegation certificates. With one, an agent authorizes a host to send some kinds of message on its behalf for a limited time,
- * so that the host can authenticate a whole frame at once. A certificate names the host rather than its key, because keys rotate.
- * `needsOwnSignature` selects the messages that the agent must still sign itself.
+ * Delegation certificates. With a certificate, an agent authorizes a host to send some kinds of message on its behalf for a
+ * limited time. The host can then authenticate a whole frame (a batch of messages) at once. A certificate names the host rather
+ * than its key, because keys rotate. `needsOwnSignature` selects the messages that the agent must still sign itself.
  *
  * The layout is big-endian:
  *
@@ -119,8 +119,8 @@ export function checkDelegation(
 }
 
 /**
- * Whether a message needs the agent's own signature despite a certificate. This applies to gated intents and to contracts with
- * `signing: 'each'`, such as halts, resumes, policies, membership and peer negotiation.
+ * Whether a message needs the agent's own signature despite a certificate. This applies to intents that require the policy gate's
+ * approval (`gated`), and to contracts with `signing: 'each'`, such as halts, resumes, policies, membership and peer negotiation.
  */
 export function needsOwnSignature(contract: Pick<Contract, 'kind' | 'risk' | 'signing'>): boolean {
   return contract.signing === 'each' || (contract.kind === 'intent' && contract.risk === 'gated');
