@@ -276,7 +276,8 @@ const Answers = Type.Array(
 
 /**
  * One coordinator's cumulative counts of agents for an operation. Each tally replaces the previous one. Of the `invited` agents,
- * `ready` have prepared, `conflict` cannot carry out the instruction, and `transit` have not answered yet.
+ * `ready` have prepared, `conflict` cannot carry out the instruction, `transit` have not answered yet, and `abstained` take no
+ * part, for example because they are offline.
  */
 const Tally = Type.Object(
   {

@@ -236,6 +236,7 @@ export interface VetPayload {
   readonly baseline: BlobRef;
   /** The tests and checks whose results differed between two runs of the baseline. */
   readonly unstable: readonly string[];
+  /** True if the checks must run one at a time, for example because they share a port or a database. */
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];
   /** True when derived files are regenerated before the full checks, so no test runs here. */

@@ -38,6 +38,7 @@ export interface BaselineResult {
   readonly verdicts: readonly VerdictSummary[];
   readonly blob: BlobRef;
   readonly unstable: readonly string[];
+  /** True if the checks must run one at a time, for example because they share a port or a database. */
   readonly serial: boolean;
   readonly notes: readonly string[];
   /** For each check that failed or timed out, up to 20 lines to show first: failing tests, findings, or the end of its output. */
