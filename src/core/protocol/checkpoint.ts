@@ -15,10 +15,11 @@
 import { assert, base64, concat, equalBytes, fromBase64, fromHex, hex, type Millis, utf8 } from '../kernel/index.ts';
 import type { Hash } from './ledger.ts';
 
+/** The state of a log at one time. `origin` names the log, and `size` is its number of entries. */
 export interface Checkpoint {
   readonly origin: string;
   readonly size: number;
-  /** 32 bytes. */
+  /** The Merkle root of the log's entries, 32 bytes. */
   readonly root: Uint8Array;
   /** When it was signed. Strictly later than every earlier checkpoint of this log. */
   readonly at?: Millis;
@@ -27,7 +28,7 @@ export interface Checkpoint {
 /** A public key and the name it signs under. */
 export interface NoteKey {
   readonly name: string;
-  /** Ed25519, 32 bytes. */
+  /** The 32-byte Ed25519 public key. */
   readonly publicKey: Uint8Array;
   /** Marks a witness's key. Its signatures include a timestamp, and never count as the log's own signature. */
   readonly witness?: true;
@@ -72,6 +73,7 @@ export function checkpointText({ origin, size, root, at }: Checkpoint): string {
   return `${origin}\n${size}\n${base64(root)}\n${at === undefined ? '' : `at ${at}\n`}`;
 }
 
+/** Returns a signed note: `text`, a blank line, and one signature line. */
 export function signNote(text: string, signer: NoteSigner, hash: Hash): string {
   assert(NAME.test(signer.name), `invalid signer name "${signer.name}": it must not contain spaces or +`);
   const signature = base64(concat(keyHash(signer, hash), signer.sign(utf8(text))));
@@ -155,6 +157,7 @@ export function openNote(
   return { ok: false, detail: `no known key signed it (signed by ${names})` };
 }
 
+/** Reads the signing time, in seconds since the Unix epoch, from the first bytes of a witness's signature. */
 function cosignatureSeconds(signature: Uint8Array): number {
   if (signature.length < TIME_BYTES) return 0; // a truncated signature fails verification anyway
   return Number(new DataView(signature.buffer, signature.byteOffset, signature.byteLength).getBigUint64(0));

@@ -1,7 +1,11 @@
 /**
  * Converts between envelopes and CloudEvents 1.0.2 in JSON format, for exchanging messages with other programs. The conversion is
- * lossless in both directions, and a foreign event keeps its own id when it is written back. Anything that an envelope cannot
- * represent, such as an unknown attribute or binary data, is rejected instead of dropped.
+ * lossless in both directions. Anything that an envelope cannot represent, such as an unknown attribute or binary data, is
+ * rejected instead of dropped.
+ *
+ * A *foreign* event is one whose id or time an envelope cannot hold directly: the id is not 32 hexadecimal digits, or the time is
+ * missing or more precise than a millisecond. `foreign-event.ts` encodes these facts in the envelope's id and idempotency key, so
+ * the event gets its own id and time back when it is written again.
  *
  * `id`, `source`, `type`, `time`, `subject`, `dataschema` and `data` are standard attributes, and `traceparent` and `sequence`
  * are documented extensions. The rest are Skein's extensions, with lower-case names as the specification requires. CloudEvents
@@ -30,12 +34,14 @@ const NAMES = [
   ['session', 'session'],
   ['traceparent', 'traceparent'],
 ] as const satisfies readonly (readonly [string, keyof Envelope])[];
+/** The same pairs for the envelope's integer fields, which are omitted when they are 0. */
 const COUNTERS = [
   ['ttl', 'ttl'],
   ['sequence', 'sequence'],
   ['haltepoch', 'haltEpoch'],
   ['dependson', 'dependsOn'],
 ] as const satisfies readonly (readonly [string, keyof Envelope])[];
+/** The same pairs for the integer fields of `Coordination`, the timing attributes that only mesh messages have. */
 const SPANS = [
   ['arrivalwindow', 'window'],
   ['payloadweight', 'payloadWeight'],
@@ -97,6 +103,7 @@ function toAttributes(envelope: Envelope): Record<string, unknown> {
 // oxlint-disable-next-line no-control-regex -- they are what is looked for
 const FORBIDDEN_CHARACTER = /[\u0000-\u001f\u007f-\u009f\p{Surrogate}\p{Noncharacter_Code_Point}]/u;
 
+/** Describes the first part of the envelope that a CloudEvent cannot represent. Returns null if there is none. */
 function findUnrepresentable(envelope: Envelope): string | null {
   const { id, correlation, causation, source, type, dataschema, idempotencyKey, approvals, coordination, place } = envelope;
   if (![id, correlation, causation ?? id].every(isId)) return 'an id is not 32 hexadecimal digits';
@@ -148,6 +155,7 @@ function isValidCoordination({
   );
 }
 
+/** Formats a time in ms as RFC 3339. `finer` holds any sub-millisecond digits to append. */
 function rfc3339(time: number, finer = ''): string {
   return new Date(time).toISOString().replace('Z', `${finer}Z`);
 }
@@ -241,8 +249,8 @@ class AttributeReader {
   }
 
   /**
-   * Describes the first attribute that was never read, which an envelope therefore cannot represent. Returns null if there is
-   * none.
+   * Describes the first attribute of the event that no method has read. An envelope has no field for such an attribute. Returns
+   * null if all were read.
    */
   unknown(): string | null {
     const name = Object.keys(this.#event).find((each) => !this.#readNames.has(each));

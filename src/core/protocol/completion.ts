@@ -3,8 +3,10 @@
 const NAMES_MAX = 3;
 
 /**
- * `verifiedBy`: tests or checks that ran and failed without the change, and pass with it. `newTests`: tests that pass with the change
- * and were not shown to fail without it.
+ * Returns a phrase such as "verified by login.test.ts" or "no regression; completion not verified".
+ *
+ * `verifiedBy` lists the tests or checks that ran and failed without the change, and pass with it. `newTests` lists the tests
+ * that pass with the change but were not shown to fail without it.
  */
 export function completionText(
   verdicts: readonly { readonly status: string }[],

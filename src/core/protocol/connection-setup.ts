@@ -1,14 +1,17 @@
 /**
- * Connection setup between two hosts. It runs the handshake and exchanges the contract lists whose hashes the handshake signs.
- * The result is a session, and the wire table that numbers the shared contracts. The same exchange renews a session on a live
- * connection. It is a state machine without I/O.
+ * Connection setup between two hosts, as a state machine without I/O. The hosts authenticate each other with a handshake
+ * (`handshake.ts`), in which each signs the hash of its list of contracts. They then exchange the lists themselves.
+ *
+ * The result is a *session*, which holds the keys that authenticate the connection's frames (batches of messages), and a *wire
+ * table*, which numbers the contracts that both hosts define identically. The same exchange renews a session on a live
+ * connection.
  *
  *   initiator                        responder
  *      │ hello ──────────────────────▶│
  *      │◀───────────── reply, contracts
  *      │ finish, contracts ──────────▶│
  *
- * Each step is sent as a *record*. Its length is at the same offset as a frame's, so both can share a stream:
+ * Each step is sent as a *setup record*. A setup record has its length at the same offset as a frame, so both can share a stream:
  *
  *   offset  size  field
  *   0       4     "SKH" and the version 1
@@ -44,8 +47,9 @@ export function isSetupRecord(bytes: Uint8Array): boolean {
 
 export interface ConnectionSetupOptions {
   readonly crypto: Crypto;
+  /** The public keys of the realm's members. */
   readonly ring: KeyRing;
-  /** `host:<realm>/<12 hexadecimal digits>` */
+  /** This host's name: `host:<realm>/<12 hexadecimal digits>`. */
   readonly name: string;
   /** Returns the host's current key, which changes on rotation. */
   readonly signer: (now: Millis) => Signer;
@@ -62,6 +66,10 @@ export interface EstablishedConnection {
   readonly ownKeyId: Uint8Array;
 }
 
+/**
+ * The result of one record. `send` holds any bytes to send to the peer. `met` is the established connection, or null while the
+ * setup is incomplete.
+ */
 export interface ConnectionSetupStep {
   readonly send: Uint8Array | null;
   readonly met: EstablishedConnection | null;
@@ -82,7 +90,10 @@ export class ConnectionSetup {
     this.#handshake = handshake;
   }
 
-  /** Starts the setup with the host named `peer`. `seed` must be 32 random bytes. */
+  /**
+   * Starts the setup with the host named `peer`. `seed` must be 32 random bytes. Returns the new state machine as `meeting`, and
+   * the hello record as `send`.
+   */
   static begin(
     self: ConnectionSetupOptions,
     peer: string,
@@ -120,6 +131,10 @@ export class ConnectionSetup {
     return this.#conclude(concat(answer, record('contracts', this.#ownList)));
   }
 
+  /**
+   * Completes the setup if both the handshake and the peer's contract list have arrived. It checks the list against the hash that
+   * the peer signed, and compares it with this host's contracts.
+   */
   #conclude(send: Uint8Array | null): Result<ConnectionSetupStep> {
     const [session, peerList] = [this.#session, this.#peerList];
     if (session === null || peerList === null) return { ok: true, value: { send, met: null } };
@@ -147,6 +162,7 @@ export function refusalRecord({ reason, detail }: Refusal): Uint8Array {
   return record('refusal', utf8(canonicalJson({ reason, detail: detail.slice(0, DETAIL_MAX) })));
 }
 
+/** Returns this host's encoded contract list (`list`), and the identity that it presents in the handshake (`part`). */
 function handshakeIdentity(self: ConnectionSetupOptions, now: Millis) {
   const { crypto: primitives, ring, name, signer } = self;
   const list = utf8(canonicalJson(self.contracts.identities()));

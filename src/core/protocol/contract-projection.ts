@@ -1,8 +1,12 @@
 /**
- * Projects a message onto the consumer's schema. Producers send only declared fields, and consumers drop the fields that their
- * own schema does not know, so they can read messages of a newer minor version. A message that is already valid is left
- * unchanged. For a union, a branch that matches wins, and otherwise the one that keeps the most data. Projection never adds,
- * renames or converts anything.
+ * *Projects* a message onto the consumer's schema, which means dropping the properties that the schema does not allow. This lets
+ * a consumer read messages of a newer minor version of a contract, in which the producer has declared more fields.
+ *
+ * A message that is already valid is left unchanged. For a union, a branch that accepts the value as it is wins, and otherwise
+ * the branch that keeps the most data. Projection never adds, renames or converts anything.
+ *
+ * A `Bundle` is a schema (`root`) together with the definitions that its references point to (`defs`). A *closed* object is one
+ * with `additionalProperties: false`, and *opening* it removes that keyword.
  */
 import type { Contract } from './contract.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
@@ -47,7 +51,10 @@ export function cachedProjector(schema: object): Projector {
   return known;
 }
 
-/** The cached result of projecting a value onto a union at one path. */
+/**
+ * The cached result of projecting a value onto a union at one path. `parts` are the union's branches, `kept` is the projected
+ * value, and `dropped` lists the removed paths.
+ */
 interface Choice {
   readonly parts: readonly JsonSchema[];
   readonly path: string;
@@ -75,6 +82,7 @@ export class Projector {
     }
   }
 
+  /** Projects `value` onto `schema` recursively. Returns the same object if nothing was dropped from it. */
   #walk(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
     if (typeof schema === 'boolean' || value === null || typeof value !== 'object' || depth > DEPTH_MAX) return value;
     let out: unknown = value;
@@ -140,6 +148,7 @@ export class Projector {
     return choice.kept;
   }
 
+  /** Projects the value onto each branch, and picks the valid result with the longest JSON text. */
   #choose(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): Choice {
     let best: { readonly kept: unknown; readonly dropped: string[]; readonly size: number } | null = null;
     for (const part of parts) {
@@ -174,11 +183,13 @@ const SENSITIVE = [
   'uniqueItems',
   'allOf',
 ];
+/** Keywords that describe the properties of an object or the items of an array. */
 const SHAPE = ['properties', 'additionalProperties', 'patternProperties', 'required', 'items', 'prefixItems'];
 
 /**
- * Whether projecting and then validating is equivalent to validating against the schema with its closed objects opened. If so,
- * the compatibility checker can reason about the opened schema, and otherwise it is stricter. Every built-in contract qualifies.
+ * Whether two procedures accept the same messages: projecting and then validating, and validating against the schema with its
+ * closed objects opened. If they do, the compatibility checker (`evolution.ts`) can reason about the opened schema. Otherwise the
+ * checker must use the original schema, and accepts fewer changes. Every built-in contract is projectable.
  */
 export function isProjectable(of: Bundle): boolean {
   const isSimple = (part: JsonSchema): boolean => {
@@ -201,6 +212,7 @@ export function isProjectable(of: Bundle): boolean {
     mapSchemas(part, (each) => ((fits &&= isSimple(each)), each));
     return fits;
   };
+  // `trouble` lists the features of the schema that the compatibility checker cannot analyze.
   return of.trouble.length === 0 && [of.root, ...Object.values(of.defs)].every(isSimple);
 }
 

@@ -1,6 +1,9 @@
 /**
- * The contracts that a host knows, by type and by wire number, and the negotiation in which two hosts compare their lists. A wire
- * number is never reassigned. The module does no I/O: the host exchanges the lists and handles messages with unknown contracts.
+ * The contracts that a host knows, by type and by *wire number*: the small integer that stands for a contract in encoded
+ * messages. A wire number is never reassigned.
+ *
+ * The registry also compares its contracts with the list that a peer sends when two hosts connect. It does no I/O: the host
+ * exchanges the lists and handles messages with unknown contracts.
  */
 import { assert } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -12,7 +15,7 @@ export interface ContractIdentity {
   readonly type: string;
   readonly minor: number;
   readonly hash: string;
-  /** The number that the announcing host uses for it in this session. */
+  /** The wire number that the announcing host uses for the contract on this connection. */
   readonly number: number;
 }
 
@@ -29,7 +32,7 @@ export type ContractNegotiation =
   | { readonly ok: true; readonly byNumber: ReadonlyMap<number, ContractMatch> }
   | { readonly ok: false; readonly refusal: Refusal };
 
-/** Numbers fit 16 bits in a frame. */
+/** A wire number is encoded in 16 bits. */
 export const CONTRACT_NUMBER_MAX = 65_535;
 /** Lower numbers are reserved for built-in contracts. User contracts are numbered from here in order of registration. */
 export const FLEET_CONTRACTS_FROM = 4096;
@@ -93,8 +96,9 @@ export class ContractRegistry {
   }
 
   /**
-   * Compares a peer's contract list with this registry. Rejects the whole list if it is malformed, or if the same version of a
-   * contract has different hashes, because the hosts could then misread each other's messages.
+   * Compares a peer's contract list with this registry, and decides how to read each of the peer's contracts. Rejects the whole
+   * list if it is malformed, or if the same version of a contract has different hashes, because the hosts could then misread each
+   * other's messages.
    */
   meet(peerContracts: readonly ContractIdentity[]): ContractNegotiation {
     const byNumber = new Map<number, ContractMatch>();
@@ -121,7 +125,10 @@ export class ContractRegistry {
     return { ok: true, byNumber };
   }
 
-  /** The refusal for a message of an unregistered type. It lists the known major versions, if only the version is unknown. */
+  /**
+   * Builds the refusal for a message of an unregistered type. If this host knows other major versions of the contract, the
+   * refusal lists them.
+   */
   unknown(type: string): Refusal {
     const name = TYPE.exec(type)?.[1];
     const others = name === undefined ? [] : this.list().filter((each) => each.type.startsWith(`${name}.v`));

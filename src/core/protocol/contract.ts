@@ -27,11 +27,17 @@ export interface ContractTerms {
   readonly minor: number;
   /** `durable` (default): kept in the sender's outbox until acknowledged. `ephemeral`: delivered while the sender runs. */
   readonly durability: 'ephemeral' | 'durable';
-  /** How much the journal keeps of these messages for replay. Default: `full`. */
+  /**
+   * How much the journal keeps of these messages for replay: all of them (`full`), only recent ones (`window`), or `none`.
+   * Default: `full`.
+   */
   readonly journal: 'full' | 'window' | 'none';
-  /** `each`: every message carries its author's signature. Otherwise only its frame is authenticated. Default: `frame`. */
+  /**
+   * `each`: every message carries its author's signature. Otherwise only the frame, the batch of messages in which it travels
+   * between hosts, is authenticated. Default: `frame`.
+   */
   readonly signing: 'each' | 'frame' | 'session';
-  /** `gated`: rejected unless it carries an approval from the active policy. Default: `open`. */
+  /** `gated`: a message is rejected unless the policy gate has approved it. `open` (default): it needs no approval. */
   readonly risk: 'open' | 'gated';
   /** The payload field by which messages are kept in order. Default: null. */
   readonly orderingKey: string | null;
@@ -49,11 +55,16 @@ export interface ContractTerms {
 
 /** The options of `defineContract`. */
 export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<ContractTerms> {
-  /** The schema of the value that an agent which `offers` this contract returns. It is not part of the hash. Default: any JSON. */
+  /**
+   * The schema of the result that a handler returns to its caller, for an agent that lists this contract in `offers`. It is not
+   * part of the hash. Default: any JSON.
+   */
   readonly result?: R;
   /** The fields of the data or the result that a cluster stores only as ciphertext. It is not part of the hash. Default: none. */
   readonly encrypted?: readonly string[];
-  /** The field that identifies the end user, whose own memory the handlers then use. It is not part of the hash. Default: none. */
+  /**
+   * The field that identifies the end user. Handlers then use that user's own memory. It is not part of the hash. Default: none.
+   */
   readonly user?: string;
 }
 
@@ -85,13 +96,18 @@ export type ResultOf<C> = C extends Contract<unknown, infer R> ? R : never;
 
 type SchemaOutput<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
 type SchemaInput<S> = S extends StandardSchema<infer I, unknown> ? I : never;
+/** Expands a short name such as `ticket` to its full type, `app.event.ticket.v1`, as `defineContract` does at run time. */
 type FullTypeName<N extends string, Risk> = string extends N
   ? string
   : N extends `${string}.${string}.${string}`
     ? N
     : `app.${Risk extends 'gated' ? 'intent' : 'event'}.${N extends `${string}.${string}` ? N : `${N}.v1`}`;
 type FieldName<T> = T extends unknown ? ([keyof T] extends [never] ? string : keyof T) : never;
-/** Refuses a key `K` that is not a field, by requiring a property that no string has. Unlike a conditional type, it lets a generic `S` pass. */
+/**
+ * Makes it a compile error to name a key `K` that is not a field of the schema `S`. For a valid key, `KeyProblem` is `'length'`,
+ * a property that every string has. For an invalid key it is an error message, which no string has as a property. A plain
+ * conditional type would also reject callers whose `S` is generic.
+ */
 type Key<S, K extends string> = K & Record<KeyProblem<S, K>, unknown>;
 type KeyProblem<S, K extends string> = S extends unknown
   ? K extends 'id' | FieldName<SchemaOutput<S>>
@@ -179,7 +195,8 @@ export function defineContract(
   checkArgument('defineContract', 'name', name, aName);
   checkOptions<ContractOptions>(name, options, OPTIONS);
   const short = SHORT_NAME.exec(name);
-  const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
+  // Only a gated message of kind `intent` needs its author's own signature.
+  const kind = options.risk === 'gated' ? 'intent' : 'event';
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
@@ -190,8 +207,8 @@ export function defineContract(
 }
 
 /**
- * Defines a built-in contract. It skips the checks for schema mistakes, which a test of the catalogue runs once instead of every
- * process.
+ * Defines one of Skein's own contracts. It skips the checks for schema mistakes to save start-up time in every process. A test
+ * runs those checks on all built-in contracts instead.
  */
 export function builtInContract<S extends TSchema>(
   type: string,
@@ -208,6 +225,10 @@ export function restoreContract(type: string, schema: TSchema, terms: Partial<Co
   return assemble(type, jsonSchemaValidator(type, schema), null, terms);
 }
 
+/**
+ * Applies the default options, checks that every field which an option names exists in the schema, and builds the frozen
+ * contract.
+ */
 function assemble<T, R, I>(
   type: string,
   data: Validator<T, I>,
@@ -251,13 +272,16 @@ function assemble<T, R, I>(
   return Object.freeze(Object.assign(new LazyHash(type, data.schema, terms), data, terms, named));
 }
 
-/** A structural check, because a fleet's file may have loaded another copy of this package. */
+/**
+ * Whether the value is a contract. It checks the shape instead of the class, because a fleet's file may have loaded another copy
+ * of this package.
+ */
 export function isContract(value: unknown): value is Contract {
   const { type, check, explain } = (value ?? {}) as Partial<Contract>;
   return typeof type === 'string' && NAME.test(type) && typeof check === 'function' && typeof explain === 'function';
 }
 
-/** The rule for an option or argument that is a contract. */
+/** The validation rule for an option or argument that must be a contract. */
 export const aContract: OptionRule = is.rule('a contract from defineContract()', isContract);
 
 /**
@@ -286,7 +310,7 @@ class LazyHash {
 
 /** Documentation keywords. They are not hashed, so they can be edited without affecting compatibility. */
 const ANNOTATIONS = new Set(['title', 'description', '$comment', 'examples', 'default', 'deprecated', 'readOnly', 'writeOnly']);
-/** Keywords whose keys are user-chosen names instead of keywords. The values of the `LITERAL_KEYWORDS` keywords below are literal data. */
+/** Keywords whose value is an object keyed by user-chosen names. Such a name must not be mistaken for a keyword. */
 const NAME_MAP_KEYWORDS = new Set([
   'properties',
   'patternProperties',
@@ -296,6 +320,7 @@ const NAME_MAP_KEYWORDS = new Set([
   'dependentRequired',
   'dependencies',
 ]);
+/** Keywords whose value is literal data, which is hashed as it is. */
 const LITERAL_KEYWORDS = new Set(['const', 'enum']);
 
 /** Normalizes a schema for hashing: removes annotations and sorts `required`. */

@@ -1,7 +1,10 @@
 /**
  * The binary encoding of an envelope. The fields that decide whether a message is processed at all (contract, time, TTL and
- * priority) are at fixed offsets, so they can be read without decoding a string. The payload, whose encoding `wire.ts` defines,
- * is decoded only on demand. *Names* are the envelope's own string fields.
+ * priority) are at fixed offsets, so they can be read without decoding a string. The payload is decoded only on demand. `wire.ts`
+ * encodes it in two parts: a numeric section, and its concatenated strings.
+ *
+ * *Names* are the envelope's own string fields, such as `source` and `audience`. A contract is *negotiated* if the two hosts gave
+ * it a number in their `WireTable` when they connected. `envelope.ts` describes the fields.
  *
  * A message starts with a 49-byte big-endian header:
  *
@@ -45,10 +48,12 @@ import { type Result, WireTable } from './wire-table.ts';
 export const MESSAGE_BYTES_MIN = 49;
 const ID_AT = 33;
 const COORDINATION_BYTES = 34;
+/** The presence bits of header byte 6, called `flags` below. */
 const HAS_CAUSE = 16;
 const HAS_COORDINATION = 32;
 const HAS_KEY = 64;
 const HAS_PLACE = 128;
+/** The presence bits of header byte 7, called `moreFlags` below. */
 const HAS_CORRELATION = 1;
 const HAS_SEQUENCE = 2;
 const HAS_HALT_EPOCH = 4;
@@ -71,7 +76,8 @@ function sizesByFlags(bytes: readonly number[]): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, flags) => bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0));
 }
 
-// The indexes in these three lists are sent on the wire, so only append to them.
+// The values of the envelope's `routing`, and of the coordination's `verb` and `expectation`. Their indexes in these three lists
+// are sent on the wire, so only append to them.
 export const ROUTINGS: readonly Routing[] = ['direct', 'broadcast', 'scatter-gather', 'pipeline'];
 export const COMMANDS: readonly Command[] = ['observe', 'orient', 'decide', 'act', 'record', 'sync'];
 export const TRINARIES: readonly Trinary[] = ['ready', 'conflict', 'transit'];
@@ -101,6 +107,11 @@ export function findEncodingProblem(envelope: Envelope): Refusal | null {
   return writeEnvelope(probe, envelope, EMPTY_WIRE_TABLE);
 }
 
+/**
+ * Writes the layout described at the top of this file. Numbers go directly into `to.bytes` at the offset `to.at`, while strings
+ * collect in `to.text` and are flushed at the end. Like the helpers below, it returns false after recording the problem with
+ * `to.refuse`.
+ */
 function write(to: Writer, envelope: Envelope, table: WireTable, start: number): boolean {
   const { coordination, approvals, id, idempotencyKey, place, correlation, causation } = envelope;
   const entry = table.find(envelope.type, envelope.dataschema);

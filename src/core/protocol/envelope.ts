@@ -9,19 +9,20 @@ import { recoverForeignEvent } from './foreign-event.ts';
 export type Routing = 'direct' | 'broadcast' | 'scatter-gather' | 'pipeline';
 /** The kind of step that a coordinated mesh message asks for. */
 export type Command = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
-/** An agent's state in a coordinated mesh operation. */
+/** An agent's state in a coordinated mesh operation. It has three possible values, hence the name. */
 export type Trinary = 'ready' | 'conflict' | 'transit';
 
-/**
- * The extra attributes of a mesh message that many agents must act on at one target time. `lead` is how long before that time it
- * is sent. Times are in ms of host time.
- */
+/** The extra attributes of a mesh message that many agents must act on at one target time. Times are in ms of host time. */
 export interface Coordination {
+  /** The target time T. */
   readonly targetArrival: Millis;
+  /** The tolerance around the target time. */
   readonly window: Millis;
   readonly payloadWeight: number;
+  /** The capabilities that a receiver needs. */
   readonly requires: readonly string[];
   readonly verb: Command;
+  /** How long before the target time the message is sent. */
   readonly lead: Millis;
   readonly expectedProcessing: Millis;
   /** In thousandths, because a signed envelope may contain only integers. */
@@ -29,7 +30,10 @@ export interface Coordination {
   readonly expectation: Trinary;
 }
 
-/** The host of an agent, and the directory epoch of that placement. A host answers `moved` if the placement is outdated. */
+/**
+ * The host on which an agent is placed. `epoch` is the version of that placement in the directory that maps agents to hosts. A
+ * host refuses a message with the reason `moved` if its placement is outdated.
+ */
 export interface Place {
   /** `host:<realm>/<host>` */
   readonly host: string;
@@ -49,7 +53,7 @@ export interface Envelope<T = unknown> {
   /** Hash of the contract that the producer used. */
   readonly dataschema: string;
   readonly data: T;
-  /** Shared by all messages of one operation. */
+  /** Shared by all messages that stem from the same original message. */
   readonly correlation: Id;
   /** The id of the message that caused this one, or null. */
   readonly causation: Id | null;
@@ -64,12 +68,15 @@ export interface Envelope<T = unknown> {
   /** The host where the sender expects the audience to be; null if the audience is itself an address. */
   readonly place: Place | null;
   readonly routing: Routing;
+  /** The id of the sender's signing key, or empty. */
   readonly keyId: string;
   readonly session: string;
   readonly sequence: number;
+  /** The latest halt epoch that the sender knew, or 0. */
   readonly haltEpoch: number;
   /** Policy decision ids, each with the hash of the policy that made it. */
   readonly approvals: readonly string[];
+  /** The W3C Trace Context header, or empty. */
   readonly traceparent: string;
   readonly coordination: Coordination | null;
   /** The commit of the sending host that must be durable before the message leaves it; 0 for none. */
@@ -117,8 +124,10 @@ export const IDENTITY_KEY_CHARS_MAX = 1024;
 
 /**
  * The key by which a message is deduplicated: a JSON array of its type, sender, audience and idempotency key. If the sender gave
- * no key, the payload field that the contract names is used. In a pipeline any member of a pool may forward an item, so the
- * correlation id replaces the sender. A key of more than 1,024 characters is replaced by its hash.
+ * no idempotency key, the payload field named by the contract's `idempotency` option takes its place.
+ *
+ * With `pipeline` routing, any of several interchangeable workers may forward the same item, so the correlation id replaces the
+ * sender. A key of more than 1,024 characters is replaced by its hash.
  */
 export function messageIdentityKey({ idempotency }: Pick<Contract, 'idempotency'>, envelope: Envelope): string {
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
@@ -130,8 +139,8 @@ export function messageIdentityKey({ idempotency }: Pick<Contract, 'idempotency'
 }
 
 /**
- * Whether the sender set an idempotency key. For a foreign CloudEvent that field only encodes the event's id, so it does not
- * count.
+ * Whether the sender set an idempotency key. A message converted from another program's CloudEvent stores that event's id in
+ * `idempotencyKey`, which does not count as a key that the sender set.
  */
 function hasExplicitKey(envelope: Envelope): boolean {
   return envelope.idempotencyKey !== envelope.id && recoverForeignEvent(envelope) === null;

@@ -1,10 +1,14 @@
 /**
- * Checks whether two versions of a contract are compatible, and derives the version bump that the change needs. `yes` is backed
- * by a proof, and `no` by a counterexample that one compiled validator accepts and the other rejects. Anything else is `unsure`,
- * which counts as incompatible.
+ * Checks whether two versions of a contract are compatible, and derives the version bump that the change needs. The answer `yes`
+ * is backed by a proof, and `no` by a counterexample that one compiled validator accepts and the other rejects. Anything else is
+ * `unsure`, which counts as incompatible.
  *
- * There are two modes. `strict` compares the sets of valid documents. `live` models running hosts, where the consumer drops the
- * fields that it does not know, and determines the bump.
+ * There are two modes. `strict` compares the sets of valid documents. `live` models running hosts, where the consumer first
+ * *projects* a message, that is, drops the fields that it does not know. A change that fails in `live` mode needs a new major
+ * version.
+ *
+ * A `Bundle` is a schema with the definitions that its references point to. A `Part` is a subschema with its bundle (`of`). In a
+ * comparison, `inner` is the producer's schema and `outer` is the consumer's.
  */
 import { sortedJson } from '../kernel/index.ts';
 import { type ContractTerms, normalizeSchema } from './contract.ts';
@@ -15,7 +19,7 @@ import { FEW, MANY, Samples } from './evolution/samples.ts';
 import { bundle, type Bundle, isSchemaObject } from './json-schema.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
 
-/** One side of a comparison: a schema with whichever of the contract's options are known. */
+/** One side of a comparison: a schema, and in `terms` those of the contract's delivery options that are known. */
 export interface Version {
   readonly schema: unknown;
   readonly terms?: Partial<ContractTerms>;
@@ -61,6 +65,7 @@ export interface Evolution {
 
 /** The step limit of one proof or search. Two schemas with a few hundred keywords need a few thousand steps. */
 const EFFORT_MAX = 60_000;
+/** The most candidates to try while shrinking a counterexample. */
 const SHRINK_MAX = 400;
 
 export function compareVersions(before: Version, after: Version): Evolution {
@@ -129,13 +134,14 @@ function checkInclusion(from: CompiledSchema, to: CompiledSchema, as: 'strict' |
   if (schemaText(normalizeSchema(from.schema)) === schemaText(normalizeSchema(to.schema))) return { answer: 'yes' };
   if (hasUntypedUnevaluated(from.schema) || hasUntypedUnevaluated(to.schema))
     return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
+  // `trouble` lists the schema features that the prover does not support. If there are any, only the search can decide.
   const trouble = [...from.of.trouble, ...to.of.trouble];
   let unproven: NotShown | null = { path: '', rule: trouble[0] ?? '' };
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
   if (trouble.length === 0) {
     unproven = prove(part(from.of), part(to.of));
-    // If projection only drops unknown properties, the consumer accepts exactly what its schema accepts with closed objects
-    // opened.
+    // A strict proof failed, so try again with what a live consumer accepts. For a projectable schema, that is exactly the schema
+    // with every `additionalProperties: false` removed.
     if (unproven !== null && as === 'live' && isProjectable(to.of)) {
       const live = prove(part(from.of), part(openClosedObjects(to.of)));
       unproven = live;
@@ -162,6 +168,10 @@ function hasUntypedUnevaluated(schema: unknown): boolean {
   return found;
 }
 
+/**
+ * Tries to prove that every document of `inner` is valid under `outer`. Returns null on success, and otherwise where the proof
+ * failed.
+ */
 function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null {
   try {
     return new Inclusion(new Effort(EFFORT_MAX)).prove(inner, outer);
@@ -172,6 +182,7 @@ function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null 
   }
 }
 
+/** Looks for a counterexample among generated documents, first in a small sample and then in a large one. */
 function search(
   inner: readonly Part[],
   outer: readonly Part[],
@@ -251,6 +262,7 @@ function compareTerms(old: Partial<ContractTerms>, current: Partial<ContractTerm
   });
 }
 
+/** Changes each `yes` to `no` if a changed contract option breaks compatibility. */
 function withTerms(live: Compatibility, terms: readonly TermChange[]): Compatibility {
   const breaking = terms.find(({ bump }) => bump === 'major');
   if (breaking === undefined) return live;

@@ -1,16 +1,18 @@
 /**
- * The queueing and fan-out logic that all bus implementations share, for the addresses that one process serves. A bus adds only
- * the transport, such as a socket, NATS or virtual time. The exchange never blocks, reads a clock, or calls a receiver from
- * inside `send`.
+ * The queueing and fan-out logic that all message bus implementations share, for the addresses that one process serves. A bus
+ * adds only the transport, such as a socket, NATS or virtual time. The exchange never blocks, reads a clock, or calls a receiver
+ * from inside `send`.
  *
  * - An individual address has one receiver and one queue with four priority lanes (0 is the most urgent).
- * - A group or topic copies each message into the queue of every current member.
+ * - A group or topic copies each message into the queue of every current member. A topic can be divided into *buckets*, each with
+ * its own address. A message to a bucket also goes to the members of the whole topic.
  * - A pool has one queue, and offers each message to its members in round-robin order until one accepts it.
  *
  * If a receiver declines a message, that lane and the less urgent ones pause until `resume`. More urgent lanes continue, so a
  * host that is full of bulk work still receives halts and replies. Undeliverable messages are reported with a reason.
  *
- * A slow group member is first warned, then demoted to pulling its messages in batches, and finally removed from its groups.
+ * A slow group member is first warned. It is then *demoted*, which means that it gets one batch of messages for each call of
+ * `resume`. When its queue is full, it is removed from its groups.
  */
 import { assert, Lanes, type Millis, type Priority } from '../kernel/index.ts';
 import { deliveryAddress, type Envelope } from './envelope.ts';
@@ -18,13 +20,14 @@ import type { Refusal } from './refusal.ts';
 import { parseSubject } from './subject.ts';
 
 export const PRESSURED_ABOVE = 1024;
-// Senders pause bulk work at `PRESSURED_ABOVE`, but still send the batches that they have in progress. This leaves space for
-// about 64 such senders.
+// Senders pause bulk work when a queue holds more than `PRESSURED_ABOVE` messages, but still send the batches that they have in
+// progress. This capacity leaves space for the batches of about 64 senders.
 const QUEUE_MAX = 64 * 1024;
 const RESERVE = 1024; // slots reserved for control messages and replies
 const TURN_MAX = 256; // messages per address in one turn: about 5 ms of work, so that timers and I/O can run
 const ADDRESSES_MAX = 128 * 1024; // enough for the hosts, groups and topic buckets of 30,000 agents, at about 500 bytes each
 const SKEW: Millis = 2000; // the clock skew that hosts tolerate
+/** The fractions of a queue's capacity at which a slow member is warned, demoted, and considered recovered. */
 const WARNED_AT = 0.5;
 const DEMOTED_AT = 0.8;
 const RECOVERED_AT = 0.25; // well below the warning level, to prevent flapping
@@ -32,11 +35,16 @@ const RECOVERED_AT = 0.25; // well below the warning level, to prevent flapping
 /**
  * Accepts a message, or returns false if the receiver is full.
  *
- * `pull` is true while the address is demoted. Only priority 0 is then delivered unprompted, and each `resume` releases 256 other
- * messages. `received` is the original message, if the bus dropped fields from `envelope` that the local contract does not know.
+ * `pull` is true while the address is demoted. Only priority 0 is then delivered without a `resume`, and each `resume` releases
+ * 256 other messages. `received` is the original message, if the bus dropped fields from `envelope` that the local contract does
+ * not know.
  */
 export type Receive = (envelope: Envelope, pull: boolean, received?: Envelope) => boolean;
 
+/**
+ * Reports a change in how a slow member is treated. `cut` means that it was removed from its groups. `waiting` is the length of
+ * its queue.
+ */
 export interface ConsumerNotice {
   readonly address: string;
   readonly state: 'warned' | 'demoted' | 'cut' | 'recovered';
@@ -55,6 +63,7 @@ export interface ExchangeOptions {
   readonly queueMax?: number;
 }
 
+/** The state of one address. The kind `fan` stands for a group or a topic. */
 interface Queue {
   readonly address: string;
   readonly kind: 'address' | 'pool' | 'fan';
@@ -72,6 +81,7 @@ interface Queue {
   readonly memberOf: Set<Queue>;
   /** For a pool, the round-robin position in `members`. */
   next: number;
+  /** True while the queue is in the exchange's list of ready queues, or is being delivered. */
   listed: boolean;
   /** How many more messages may be offered in this turn. */
   budget: number;
@@ -79,6 +89,7 @@ interface Queue {
   pulls: number;
   /** True for a whole topic, which is never removed because its buckets refer to it. */
   readonly pinned: boolean;
+  /** How a slow member is treated. `well` is the normal state. */
   grade: 'well' | 'warned' | 'demoted';
 }
 
@@ -371,7 +382,7 @@ export class Exchange {
 
   #evictFromGroups(queue: Queue): void {
     const left = [...queue.memberOf].filter(({ kind }) => kind === 'fan');
-    if (left.length === 0) return; // already removed; a copy was still in transit
+    if (left.length === 0) return; // It has already left its groups, and this copy was still in transit.
     for (const target of left) this.leave(queue.address, target.address);
     const names = left.map(({ address }) => address).join(', ');
     this.#notice(queue, 'cut', `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`);
@@ -403,6 +414,10 @@ export class Exchange {
     return targets;
   }
 
+  /**
+   * The queues that get a copy of a group or topic message: its members, the members of the whole topic if it is a bucket, and
+   * the queue itself if a receiver is attached to it.
+   */
   #memberQueues(queue: Queue): readonly Queue[] {
     const above = queue.above?.members ?? [];
     const members = above.length === 0 ? queue.members : [...new Set([...queue.members, ...above])];

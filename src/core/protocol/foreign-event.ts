@@ -16,6 +16,7 @@ interface EventNames {
 export interface ForeignEvent {
   /** The id that the other program gave it. */
   readonly id: string;
+  /** Whether the event had a `time` attribute. */
   readonly isTimed: boolean;
   /** The sub-millisecond digits of its time, without trailing zeros. */
   readonly finer: string;
@@ -28,7 +29,10 @@ export function foreignEventIds(source: string, { id, isTimed, finer }: ForeignE
   return { id: sha256Hex(hashed).slice(0, 32) as Id, idempotencyKey: key };
 }
 
-/** Recovers the foreign event behind an envelope. Returns null for a native message. */
+/**
+ * Recovers the foreign event behind an envelope, by trying each event that could have produced its idempotency key until one
+ * hashes to the envelope's id. Returns null for a message that Skein created.
+ */
 export function recoverForeignEvent({
   id,
   source,

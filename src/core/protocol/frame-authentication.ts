@@ -1,11 +1,15 @@
 /**
- * Frame authentication. To *seal* a frame is to add its tag, which covers all preceding bytes. The tag is either the host's
- * 64-byte signature, which any holder of the key ring can verify, or a 32-byte session MAC at a hundredth of the CPU cost. The
- * receiver verifies the header's claims: the key belongs to the named sender and is valid, the frame is addressed to this host,
- * and it is not a replay.
+ * Authenticates *frames*, the batches of messages that hosts send to each other. To *seal* a frame is to append its
+ * authentication tag, which covers all preceding bytes. There are two kinds of tag:
+ * - The host's 64-byte signature. Anyone can verify it with the key ring, which holds the public keys of the realm's members.
+ * - A 32-byte MAC, at a hundredth of the CPU cost. It needs a *session*: secret keys that two hosts agreed on in a handshake.
  *
- * Replay windows do not survive a restart. Sessions are therefore renegotiated, and frames signed before this host started are
- * rejected. The sender resends their durable messages in a new frame.
+ * The receiver also checks the header: the key must be valid and belong to the named sender, the frame must be addressed to this
+ * host, and it must not be a replay.
+ *
+ * A *replay window* remembers the sequence numbers that were already received. It does not survive a restart. After a restart,
+ * sessions are therefore renegotiated, and frames signed before this host started are rejected. The sender resends the durable
+ * messages of a rejected frame in a new frame.
  */
 import { assert, hex, type Millis } from '../kernel/index.ts';
 import type { FrameHeader, Seal } from './frame.ts';
@@ -145,7 +149,10 @@ export class FrameAuthenticator {
     return null;
   }
 
-  /** False for an incarnation whose window was evicted, so that its frames cannot be replayed against a new, empty window. */
+  /**
+   * Whether frames of this incarnation of the sender may still be accepted. It is false for an old incarnation whose replay
+   * window was evicted, because a new, empty window would accept replays of its frames.
+   */
   #isFresh(windows: ReadonlyMap<number, ReplayWindow>, incarnation: number): boolean {
     if (windows.has(incarnation) || windows.size < INCARNATIONS_PER_PEER) return true;
     return incarnation > Math.min(...windows.keys());

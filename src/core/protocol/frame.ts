@@ -3,6 +3,10 @@
  * covers the whole frame, because signing 64 messages separately costs eleven times as much. The caller supplies the functions
  * that compute the tag (*seal*) and verify it (*unseal*), and decides when to flush. Frames are not encrypted.
  *
+ * The tag is the host's signature, a MAC under the *session* keys that two hosts agreed on in their handshake, or a *stub* for
+ * simulations. The *wire table* numbers the contracts that both hosts share, and its fingerprint shows that both use the same
+ * table.
+ *
  * The layout is big-endian:
  *
  *   offset  size  field
@@ -44,7 +48,7 @@ export interface FrameHeader {
   readonly authentication: FrameAuthentication;
   /** For `signature`, the first 16 bytes of SHA-256(public key). For `session`, the 8-byte session id. For `stub`, empty. */
   readonly key: Uint8Array;
-  /** Counts the sender's frames to this receiver, for the replay window. */
+  /** Counts the sender's frames to this receiver, which uses it to detect replays. */
   readonly sequence: number;
   /** Host ids of 12 hexadecimal digits. `to` is null if any host may receive the frame. */
   readonly from: string;

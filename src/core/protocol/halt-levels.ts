@@ -2,19 +2,22 @@
 
 export type HaltLevel = 'FROZEN' | 'REDUCING' | 'HALTED' | 'KILLED';
 
-/** An activity's role: it begins a piece of work, continues one, or only winds work down. */
+/** An activity's role: it begins a piece of work (`new`), continues one (`continuing`), or only winds work down (`reducing`). */
 export type WorkPhase = 'new' | 'continuing' | 'reducing';
 
 export interface HaltMode {
-  /** The most severe of the halts that cover a scope applies. */
+  /** Ranks the levels. If several halts cover a scope, the one with the highest severity applies. */
   readonly severity: number;
   /** The activities that may still start. */
   readonly allows: readonly WorkPhase[];
   /** Whether running handlers and programs are aborted. */
   readonly abortsWork: boolean;
-  /** `thaw`: all work continues at once, and the operator who ordered it needs no second key. `resume`: in stages. */
+  /**
+   * How the halt ends. After a `thaw`, all work continues at once, and the operator who ordered the halt needs no second
+   * operator's confirmation. After a `resume`, work restarts in stages. Null means that the halt is permanent.
+   */
   readonly liftedBy: 'thaw' | 'resume' | null;
-  /** The state of a fleet or flow that it covers. */
+  /** The status that is displayed for a fleet or flow under this halt. */
   readonly shownAs: 'frozen' | 'reducing' | 'halted';
 }
 
@@ -30,8 +33,8 @@ export function abortsWork({ level }: { readonly level: HaltLevel }): boolean {
 }
 
 /**
- * The state to display for a fleet or flow, given the most severe halt of the whole and the halts of its parts. Null if it is
- * running.
+ * The status to display for a fleet or flow, or null if it is running. `whole` is the most severe halt that covers all of it, and
+ * `parts` are the halts that cover only a part, such as one agent.
  */
 export function haltedState(
   whole: { readonly level: HaltLevel } | undefined,

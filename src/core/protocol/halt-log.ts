@@ -1,14 +1,19 @@
 /**
  * The append-only log of signed halt orders. It validates each order and derives which scopes are halted; enforcing that is up to
- * the hosts. Orders are numbered by their *epoch*.
+ * the hosts. Orders are numbered by their *epoch*. Error messages call the log the "halt record".
  *
  * One authorized signature is enough to halt, at any time. Resuming a halt needs m operators with different roles, who sign
- * together or in turn before their confirmations expire. Work then restarts in stages:
+ * together or in turn before their confirmations expire. The *authority* lists the operators' keys and roles, and sets m. Work
+ * then restarts in stages:
  *
  *   halt ──▶ in force ──m confirmations──▶ 10% may run ──stage──▶ 50% ──stage──▶ 100%
  *
- * A log can *follow* another machine's log. Each order of that log is relayed with its original signatures and verified again.
- * Its halts get local epochs, and only a resume signed on the other machine ends them.
+ * A freeze is ended by a *thaw*, which is a resume without stages. In a resume or stage order, `names` is the epoch of the halt
+ * that it refers to, and `share` is the percentage of work that may run. `by` is an order's author and `from` is the machine that
+ * signed it.
+ *
+ * A log can *follow* another machine's log. Each order of the followed log is wrapped in a local `relay` order with its original
+ * signatures, and is verified again. A relayed halt gets a local epoch, and only a resume signed on the other machine ends it.
  */
 import { HALT_MODES } from './halt-levels.ts';
 import { canonicalJson, fromHex, type Millis } from '../kernel/index.ts';
@@ -96,7 +101,10 @@ export class HaltLog {
     return this.#followed?.log ?? null;
   }
 
-  /** The followed log if it is a cluster's, in which scope names mean the same on every machine. Otherwise null. */
+  /**
+   * The followed log if it belongs to a cluster, and otherwise null. Only a cluster's log authorizes the wildcard key `ANY_KEY`.
+   * In a cluster, scope names mean the same on every machine.
+   */
   get cluster(): HaltLog | null {
     return this.followed?.firstAuthority.signers.some(({ publicKey }) => publicKey === ANY_KEY) === true ? this.followed : null;
   }
@@ -178,9 +186,11 @@ export class HaltLog {
   }
 
   /**
-   * The percentage of work that may run in these scopes, and the epoch of the halt whose staged resume is in progress (`names`).
-   * Only the latest resume counts, since its stages also test recovery from earlier halts. A thaw has no stages and does not end
-   * another resume's.
+   * Returns the percentage of work that may run in these scopes (`share`). While a staged resume is in progress, `names` is the
+   * epoch of the halt being resumed, and otherwise it is null.
+   *
+   * Only the latest resume counts, because its stages also test the recovery from earlier halts. Thaws are ignored, so that a
+   * thaw cannot cut short the stages of another resume.
    */
   stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
@@ -196,8 +206,8 @@ export class HaltLog {
   }
 
   /**
-   * The key that signed an order, and the machine on which that key was first used. A key that appears on another machine may be
-   * stolen.
+   * The key that signed an order, and as `home` the machine on which that key was first used. A key that later appears on another
+   * machine may have been stolen.
    */
   signerOf(epoch: number): { readonly publicKey: string; readonly home: string | null } {
     const publicKey = this.#signers.get(epoch) ?? '';
@@ -225,6 +235,7 @@ export class HaltLog {
     return { roles: [...new Set(fresh.map(({ role }) => role))], needs: this.#authority.resumeNeeds, until };
   }
 
+  /** Stores a validated order and applies its effect. An order that needs confirmations takes effect only once it has enough. */
   #append(order: HaltOrder, signatures: readonly HaltSignature[]): void {
     const { epoch, kind, scope, share, names, at } = order;
     this.#orders.push(order);
@@ -275,7 +286,10 @@ export class HaltLog {
     return this.#followed !== null && [...this.#followed.here.values()].includes(halt);
   }
 
-  /** Records confirmations of an action. Returns true once enough different roles have confirmed it. */
+  /**
+   * Records the signers as confirming an action. Returns true once enough different roles have confirmed it. The role
+   * `HALTS_ONLY` does not count.
+   */
   #confirm(action: string, signatures: readonly HaltSignature[], at: Millis): boolean {
     const confirmations = this.#confirming.get(action) ?? new Map<string, Confirmation>();
     this.#confirming.set(action, confirmations);
@@ -285,7 +299,7 @@ export class HaltLog {
 
   /**
    * Whether this order is an operator lifting their own freeze. That needs no confirmations and works even with a halt-only key,
-   * because a freeze is a pause and not an emergency. It does not apply to a freeze that a rule ordered.
+   * because a freeze is a pause and not an emergency. It does not apply to a freeze that an automatic alert rule ordered.
    */
   #isOwnThaw({ names, by }: HaltOrder, signatures: readonly HaltSignature[]): boolean {
     const { level, by: frozenBy } = this.#halts.get(names!)!;
@@ -310,6 +324,7 @@ export class HaltLog {
     return null;
   }
 
+  /** Checks that a resume or stage order is a valid next step for the halt that it refers to. Returns null if it is. */
   #checkAgainstHalt(order: HaltOrder, names: number, signatures: readonly HaltSignature[]): Refusal | null {
     const { kind, scope, share } = order;
     const halt = this.#halts.get(names);

@@ -1,7 +1,10 @@
 /**
- * The format and signatures of halt orders, which halt a scope, resume it, advance a staged resume, or change the authorized
- * operators. The signature covers the order's *epoch* (its position in the log), so an old order cannot be replayed.
- * `halt-log.ts` derives the current state from the orders.
+ * The format and signatures of halt orders. An order halts a scope, resumes it, advances a staged resume, or changes the
+ * authorized operators. Each operator signs with a key in a *role*, and a resume needs confirmations from a configured number of
+ * different roles.
+ *
+ * The signature covers the order's *epoch* (its position in the log), so an old order cannot be replayed. `halt-log.ts` derives
+ * the current state from the orders.
  */
 import { HALT_MODES, type HaltLevel } from './halt-levels.ts';
 import { canonicalJson, hex, type Millis, utf8 } from '../kernel/index.ts';
@@ -12,8 +15,8 @@ export type { HaltLevel };
 /** The stages of a resume, as percentages of the halted work that may run. */
 export const RESUME_STAGES: readonly number[] = [10, 50, 100];
 /**
- * How long a signed resume stays valid, both for being written and for awaiting other confirmations. It expires because the
- * signer judged the state at that time.
+ * How long a signed resume stays valid. It must be appended to the log, and the other confirmations must arrive, within this
+ * time. It expires because the signer's decision was based on the state at the time of signing.
  */
 export const RESUME_LIFE: Millis = 15 * 60_000;
 /**
@@ -21,7 +24,10 @@ export const RESUME_LIFE: Millis = 15 * 60_000;
  * shares the log.
  */
 export const HALT_SCOPES: readonly string[] = 'run sector cluster host agent strategy venue symbol client room mesh'.split(' ');
-/** A role that may halt and advance stages but does not count towards a resume. Hosts use it for rule-triggered halts. */
+/**
+ * A role that may halt and advance stages but does not count towards a resume. Hosts sign in this role when an alert rule
+ * triggers a halt.
+ */
 export const HALTS_ONLY = 'halt';
 /**
  * A wildcard public key that lets any key sign in a role. Only a cluster's log uses it, because there the database controls write
@@ -49,6 +55,7 @@ export type HaltOrder = {
   readonly names: number | null;
   /** The percentage of work that may run after a resume or a stage. Otherwise 0. */
   readonly share: number;
+  /** Who gave the order. */
   readonly by: string;
   readonly reason: string;
   readonly at: Millis;
@@ -72,6 +79,7 @@ export interface SignedHaltOrder {
   readonly signatures: readonly HaltSignature[];
 }
 
+/** The operators who may sign orders, each with a role and a public key. */
 export type HaltAuthority = {
   readonly signers: readonly { readonly role: string; readonly publicKey: string }[];
   /** How many operators with different roles must confirm a resume. */
@@ -117,7 +125,7 @@ export function orderProblem({
     return 'a halt order needs an author, a reason and a scope such as global or run/12';
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share))
     return 'its epoch, time and share must be integers';
-  // Otherwise a resume could pose as relayed and skip its confirmations.
+  // Without this check, a resume could carry a `relayed` field, pose as a relayed order and skip its confirmations.
   if (relayed !== undefined && kind !== 'relay') return 'only a relay order may contain another order';
   if (kind === 'operators' || kind === 'follow' || kind === 'relay') {
     const plain = scope === 'global' && level === null && names === null && share === 0;

@@ -47,9 +47,10 @@ const INFO = utf8('skein/session/1');
 /** The protocol versions that this build supports. Version 2 uses frame layout 2. */
 export const PROTOCOL_VERSIONS: { readonly min: number; readonly max: number } = { min: 2, max: 2 };
 
+/** This host's identity and settings for a handshake. */
 export interface HandshakeSelf {
   readonly crypto: Crypto;
-  /** The known keys. A peer without an active key is rejected before any cryptography is done. */
+  /** The public keys of the realm's members. A peer without an active key is rejected before any cryptography is done. */
   readonly ring: KeyRing;
   /** This host's name and its current key. */
   readonly name: string;
@@ -59,16 +60,19 @@ export interface HandshakeSelf {
   readonly versions?: { readonly min: number; readonly max: number };
 }
 
+/** The result of one message: any bytes to send to the peer, and the session once the handshake is complete. */
 export type HandshakeStep =
   | { readonly ok: true; readonly send: Uint8Array | null; readonly session: Session | null }
   | { readonly ok: false; readonly refusal: Refusal };
 
+/** `at` names the message that this side is waiting for. */
 type Phase =
   | { readonly at: 'hello' }
   | { readonly at: 'reply'; readonly hello: Uint8Array; readonly peer: string }
   | { readonly at: 'finish'; readonly agreed: Agreed }
   | { readonly at: 'done' };
 
+/** What the hello and the reply have established. */
 interface Agreed {
   readonly hello: Uint8Array;
   readonly reply: Uint8Array;
@@ -219,7 +223,10 @@ export class Handshake {
     return { ok: true, send: null, session: this.#createSession(agreed, 'responder', now) };
   }
 
-  /** Identifies the sender of a message. It must be another host with an active key, and its timestamp must be recent. */
+  /**
+   * Identifies the sender of a hello or reply. The sender must be another host with an active key, and the message's timestamp
+   * must be recent. `ephemeralAt` is the offset of the ephemeral key in `bytes`.
+   */
   #identifyPeer(
     id: Uint8Array,
     bytes: Uint8Array,

@@ -1,10 +1,13 @@
 /**
- * The signing keys of one host and its agents, and their rotation. All keys are derived from one seed, and the current generation
- * is read from the key ring, which mirrors the membership log. So rotation is crash-safe: either the log has the rotation record,
- * or the same successor is proposed again.
+ * The signing keys of one host and its agents (the *members*), and their rotation. All keys are derived from one seed, the
+ * member's name and a *generation* number, which each rotation increases.
  *
- * After `rotate`, the caller appends the record to the log. The successor starts signing `KEY_ANNOUNCED` later, and the old key
- * is verify-only from then on.
+ * The current generation is not stored here. It is read from the *key ring*, the set of public keys derived from the realm's
+ * membership log. Rotation is therefore crash-safe: either the log has the rotation record, or the same successor key is proposed
+ * again.
+ *
+ * After `rotate`, the caller appends the returned record to the log. The successor key starts signing `KEY_ANNOUNCED` ms later,
+ * and from then on the old key is used only for verification.
  */
 import { assert, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -39,7 +42,10 @@ export class HostKeys {
     return this.#chain.key(member, this.#currentGeneration(member, now));
   }
 
-  /** Whether the current key is old enough that its successor must be announced. False for a member that was never admitted. */
+  /**
+   * Whether the current key is old enough that its successor must be announced. False if the membership log has no key for the
+   * member.
+   */
   rotationDue(member: string, now: Millis): boolean {
     const from = this.#ring.activeSince(this.signer(member, now).id, now);
     return from !== null && now >= from + KEY_ROTATION - KEY_ANNOUNCED && this.#successorState(member, now) === null;
@@ -71,7 +77,8 @@ export class HostKeys {
   #currentGeneration(member: string, now: Millis): number {
     assert(member === this.host || member.startsWith('agent:'), `${this.host} has no key for ${member}`);
     let generation = this.#generations.get(member) ?? 0;
-    // Skip keys that have ended, even if the next one is not admitted yet, and keys whose successor has become active.
+    // Advance past a key that may no longer sign, even if the log has no successor for it yet. Also advance past a key whose
+    // successor has become active.
     while (ENDED.has(this.#keyState(member, generation, now)) || BEGUN.has(this.#keyState(member, generation + 1, now))) {
       generation += 1;
     }

@@ -1,20 +1,29 @@
 /**
  * Normalizes a JSON Schema for the compatibility checker into a union of *clauses*. A clause is a single value, or one JSON type
- * with its bounds. References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become alternatives. A
- * clause may accept more than its schema, but never less, and `origin` keeps the constraints that it cannot express. This is a
- * lazy form of the normal form of Habib et al., 2021.
+ * with its bounds. For example, `{ type: ['string', 'null'], maxLength: 5 }` has two clauses: the value null, and strings of 0 to
+ * 5 characters.
+ *
+ * References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become alternatives. The bounds of a clause
+ * may accept more than its schema, but never less, and its `origin` keeps the constraints that bounds cannot express. This is the
+ * normal form of Habib et al., 2021, except that nested schemas are normalized only when they are needed.
  */
 import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../json-schema.ts';
 import { validatorLibrary } from '../schema.ts';
 
-/** A schema with the bundle in which its references are resolved. A list of parts means their conjunction. */
+/**
+ * A subschema. `of` is its bundle: the whole schema document, in whose `defs` its references are resolved. A list of parts means
+ * their conjunction.
+ */
 export interface Part {
   readonly schema: JsonSchema;
   readonly of: Bundle;
 }
 
 interface Shared {
-  /** Parts without alternatives, whose conjunction is this clause exactly. */
+  /**
+   * The schemas that the clause was derived from, with all alternatives resolved. A value belongs to the clause exactly if it
+   * satisfies all of them.
+   */
   readonly origin: readonly Part[];
 }
 
@@ -25,6 +34,7 @@ export type Clause =
   | (Shared & ArrayClause)
   | (Shared & ObjectClause);
 
+/** `minOpen` and `maxOpen` mark exclusive bounds, and `multiples` holds every `multipleOf` value. */
 export interface NumberClause {
   readonly kind: 'number';
   readonly min: number;
@@ -35,6 +45,7 @@ export interface NumberClause {
   readonly multiples: readonly number[];
 }
 
+/** `min` and `max` bound the length. `layers` are the schemas that constrain the items, all of which apply. */
 export interface ArrayClause {
   readonly kind: 'array';
   readonly min: number;
@@ -43,6 +54,7 @@ export interface ArrayClause {
   readonly layers: readonly Part[];
 }
 
+/** `min` and `max` bound the number of properties. `layers` are the schemas that constrain the properties, all of which apply. */
 export interface ObjectClause {
   readonly kind: 'object';
   readonly min: number;
@@ -111,8 +123,9 @@ export function baseSchema(schema: SchemaObject, omitted: readonly string[] = []
 }
 
 /**
- * Returns the schema's choices, each as a list of alternatives that are conjunctions of parts. A dependency is a choice too:
- * either the property is absent, or it is present along with what it requires.
+ * Returns the choices in a schema, such as each `anyOf` or `if`. The three array levels are the choices, the alternatives of one
+ * choice, and the parts that must all hold in one alternative. A dependency is a choice too: either the property is absent, or it
+ * is present along with what it requires.
  */
 export function schemaChoices({ schema, of }: Part): Part[][][] {
   if (typeof schema === 'boolean') return [];
@@ -139,9 +152,11 @@ export function schemaChoices({ schema, of }: Part): Part[][][] {
   return out;
 }
 
-/** Alternatives whose union is the conjunction of `parts`. Throws `Undecided` when there are too many. */
+/** Converts the conjunction of `parts` to a union of clauses. Throws `Undecided` when there are too many. */
 export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
   const out: Clause[] = [];
+  // Flattens `todo` into schemas without alternatives and adds them to `origin`, collecting choices on the way. Then recurses
+  // into each alternative of the first unresolved choice. `refs` counts the references followed.
   const expand = (todo: readonly Part[], origin: readonly Part[], choices: readonly Part[][][], refs: number): void => {
     effort.spend();
     const queue = [...todo];
@@ -204,6 +219,7 @@ function addLeafClauses(base: readonly Part[], out: Clause[]): void {
   }
 }
 
+/** An empty bundle, for generated schemas that contain no references. */
 export const NO_BUNDLE: Bundle = { root: true, defs: {}, trouble: [], malformed: null };
 
 type Bounds = NumberClause | Omit<Extract<Clause, { kind: 'string' }>, 'origin'> | ArrayClause | ObjectClause;
@@ -279,6 +295,7 @@ function objectClause(base: readonly Part[]): ObjectClause {
 
 // ---- items and properties of a clause ----
 
+/** The schemas that the array item at `index` must satisfy. */
 export function itemAt({ layers }: ArrayClause, index: number): Part[] {
   return layers.flatMap(({ schema, of }) => {
     const prefix = ((schema as SchemaObject).prefixItems ?? []) as readonly JsonSchema[];
@@ -287,6 +304,7 @@ export function itemAt({ layers }: ArrayClause, index: number): Part[] {
   });
 }
 
+/** The number of leading items that have a schema of their own in `prefixItems`. */
 export function prefixLength({ layers }: ArrayClause): number {
   return layers.reduce(
     (most, { schema }) => Math.max(most, ((schema as SchemaObject).prefixItems as unknown[] | undefined)?.length ?? 0),

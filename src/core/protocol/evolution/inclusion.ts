@@ -1,8 +1,16 @@
 /**
  * Tries to prove that every document of one JSON Schema (`inner`) is valid under another (`outer`). The proof is sound but
  * incomplete. If it fails, the result is the first place where no rule applied, which does not disprove inclusion; `samples.ts`
- * searches for counterexamples. Recursive schemas are handled by induction on the depth of the document. `clauses.ts` defines the
- * normal form that is used.
+ * searches for counterexamples. Recursive schemas are handled by induction on the depth of the document.
+ *
+ * The proof uses the normal form of `clauses.ts`:
+ * - A `Part` is a subschema together with the document (`of`) that resolves its references. A list of parts is their conjunction.
+ * - `inner` is split into *clauses*. Each is a single value, or one JSON type with its bounds. A clause's `origin` lists the
+ * parts that it came from.
+ * - A *goal* is a part of `outer` that a clause must satisfy.
+ *
+ * Methods that return `NotShown | null` return null if the proof succeeded. Their `path` and `depth` locate the value in the
+ * document, and `splits` counts the enclosing case splits. `Undecided` is thrown when a limit is reached.
  */
 import { canonicalJson } from '../../kernel/index.ts';
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
@@ -27,6 +35,7 @@ import {
 } from './clauses.ts';
 import { type Language, compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
 
+/** Where a proof failed, and the schema rule that could not be proven. */
 export interface NotShown {
   /** The location in the document, such as `/order/lines/0/price`. `*` stands for any item or property. */
   readonly path: string;
@@ -34,6 +43,7 @@ export interface NotShown {
 }
 
 const DEPTH_MAX = 48; // the deepest document level before the answer is "unsure"
+/** How many document levels to descend when proving that a schema accepts nothing. */
 const EMPTY_DEPTH_MAX = 6;
 const NESTING_MAX = 500; // nested goals; well below the stack limit and well above real schemas
 const SPLITS_MAX = 3; // nested case splits to prove one union
@@ -43,8 +53,8 @@ const PATTERNS_MAX = 4; // property name patterns per object, giving up to 16 co
 export class Inclusion {
   readonly #effort: Effort;
   /**
-   * The inclusions being proven, each with the depth at which it began. One that recurs at a greater depth is the induction
-   * hypothesis.
+   * The inclusions being proven, each with the document depth at which its proof began. If the same inclusion comes up again at a
+   * greater depth, it is assumed to hold, as the induction hypothesis.
    */
   readonly #inProgress = new Map<string, number>();
   readonly #ids = new Map<object, number>();
@@ -90,6 +100,10 @@ export class Inclusion {
     }
   }
 
+  /**
+   * Proves each combinator of the goal (`$ref`, `allOf`, `anyOf`, `oneOf`, `not`, `if` and dependencies), and then its other
+   * keywords.
+   */
   #fitsHere(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     const { schema, of } = goal;
     if (schema === true || clause.origin.some((each) => this.#same(each, goal))) return null;
@@ -129,6 +143,10 @@ export class Inclusion {
     return null;
   }
 
+  /**
+   * Proves that the clause satisfies a union of `parts`. One branch must cover the whole clause, and for `oneOf` all other
+   * branches must be disjoint from it. Failing that, a case split is tried.
+   */
   #union(clause: Clause, parts: readonly Part[], path: string, depth: number, splits: number, isOneOf: boolean): NotShown | null {
     let first: NotShown | null = null;
     for (const part of parts) {
@@ -167,7 +185,7 @@ export class Inclusion {
     return null;
   }
 
-  /** True if it is proven that no document satisfies both. */
+  /** True if it is proven that no document satisfies both `clause` and `other`. */
   #isDisjoint(clause: Clause, other: Part, depth: number): boolean {
     // They are disjoint if one of the clause's `not` constraints already covers `other`.
     for (const each of clause.origin) {
@@ -183,7 +201,8 @@ export class Inclusion {
 
   /**
    * For a union in which no single branch covers the clause: splits the clause into cases, each of which may fit a different
-   * branch.
+   * branch. Numbers are split by range, and short arrays by length. Objects are split on one property: by its presence if it is
+   * optional, and otherwise by its value or type. Returns true if every case of some split fits.
    */
   #split(clause: Clause, goal: Part, parts: readonly Part[], path: string, depth: number, splits: number): boolean {
     if (splits >= SPLITS_MAX) return false;
@@ -224,6 +243,10 @@ export class Inclusion {
     return false;
   }
 
+  /**
+   * Splits a small integer range into its values. Any other range is cut in two at the first bound of `parts` that lies inside
+   * it.
+   */
   #splitRange(clause: NumberClause, parts: readonly Part[]): SchemaObject[] {
     if (clause.integer && clause.max - clause.min < SPLIT_CASES_MAX)
       return Array.from({ length: clause.max - clause.min + 1 }, (_, i) => ({ const: clause.min + i }));
@@ -244,6 +267,9 @@ export class Inclusion {
 
   // ---- schemas without combinators ----
 
+  /**
+   * Proves a goal that has no combinators: first its type, then `const` or `enum`, and then the keywords of the clause's type.
+   */
   #base(clause: Exclude<Clause, { kind: 'value' }>, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     const schema = goal.schema as SchemaObject;
     const failWith = (rule: string): NotShown => ({ path, rule });
@@ -319,6 +345,7 @@ export class Inclusion {
     failWith: (rule: string) => NotShown,
   ): NotShown | null {
     const { minLength, maxLength, pattern, format } = schema;
+    // Patterns and length bounds become regular languages, whose inclusion can be decided.
     const own = clause.patterns.map(compilePattern);
     const languages = own.filter((each) => each !== null);
     const within = lengthLanguage(clause.min, clause.max);
@@ -371,6 +398,8 @@ export class Inclusion {
       const failure = below(propertyConstraints(clause, name, new Set()), propertyConstraints(outer, name, new Set()), name);
       if (failure !== null) return failure;
     }
+    // The constraints on an undeclared property depend only on which name patterns it matches, so check every subset of the
+    // patterns.
     const patterns = [...new Set([...propertyPatterns(clause), ...propertyPatterns(outer)])];
     if (patterns.length > PATTERNS_MAX) throw new Undecided(`${path || '/'}: more than ${PATTERNS_MAX} property name patterns`);
     for (let bits = 0; bits < 1 << patterns.length; bits++) {
@@ -387,8 +416,8 @@ export class Inclusion {
   }
 
   /**
-   * Whether a property name could match exactly the patterns in `matched`. It may wrongly return true, which only checks more
-   * names.
+   * Whether a property name could match all the patterns in `matched` and none of the others. A wrong `true` is harmless, because
+   * the caller then only proves an unnecessary case.
    */
   #isPossibleName(matched: ReadonlySet<string>, patterns: readonly string[]): boolean {
     const inner = [...matched].map(compilePattern);
@@ -436,6 +465,10 @@ export class Inclusion {
     });
   }
 
+  /**
+   * Whether every value of the clause's type that satisfies `rest` also satisfies `excluded`. Passing `SPLITS_MAX` disables case
+   * splits.
+   */
   #isCoveredBy(clause: Clause, rest: readonly Part[], excluded: Part): boolean {
     const plain = toClauses(rest, this.#effort).filter((each) => each.kind === clause.kind);
     return plain.every((each) => this.#fits(each, excluded, '', 0, SPLITS_MAX) === null);
@@ -470,6 +503,7 @@ export class Inclusion {
   }
 }
 
+/** The cache of `canonicalSchemaText`. An empty string means that the schema has no canonical text. */
 const texts = new WeakMap<object, string>();
 const TEXT_MAX = 20_000;
 

@@ -13,7 +13,7 @@ type Node =
 
 /** The most states in one NFA. A character class repeated 1,000 times fits, but deeply nested quantifiers do not. */
 const STATES_MAX = 4000;
-/** The most state sets to explore for one question. Beyond that, the answer is `not known`. */
+/** The most state sets that `stringsIncluded` explores in one call. Beyond that, its answer is `not known`. */
 const STEPS_MAX = 20_000;
 const CODE_MAX = 0x10_ff_ff;
 const ANY: readonly Range[] = [[0, CODE_MAX]];
@@ -80,8 +80,11 @@ export type Inclusion =
   | { readonly answer: 'not known' };
 
 /**
- * Whether every string that all of `inner` accept is also in `outer`. A null `outer` is the empty language, so `no` then comes
- * with a string that all of `inner` accept.
+ * Whether every string that all the `inner` languages accept is also in `outer`. It runs all the automata in parallel in a
+ * breadth-first search, so the `example` of a `no` is a shortest one.
+ *
+ * A null `outer` is the empty language. Use it to find a string that all of `inner` accept: the answer is then `no` with that
+ * string, or `yes` if there is none.
  */
 export function stringsIncluded(inner: readonly Language[], outer: Language | null): Inclusion {
   const all = outer === null ? inner : [...inner, outer];
@@ -109,6 +112,7 @@ export function stringsIncluded(inner: readonly Language[], outer: Language | nu
 
 const stateSetsKey = (sets: readonly (readonly number[])[]): string => sets.map((set) => set.join(',')).join(';');
 
+/** The states reachable from `states` through epsilon transitions, sorted. */
 function closure(language: Language, states: readonly number[]): number[] {
   const found = new Set(states);
   for (const state of found) for (const next of language.empty[state]!) found.add(next);
@@ -125,7 +129,10 @@ function step(language: Language, states: readonly number[], letter: number): nu
   return next.length === 0 ? next : closure(language, next);
 }
 
-/** Picks one code point, printable if possible, from each range of code points that no transition distinguishes. */
+/**
+ * Divides the code points into ranges that all transitions treat alike, and picks one code point from each, printable if
+ * possible. The search then only needs to try these.
+ */
 function representatives(languages: readonly Language[]): number[] {
   const boundaries = new Set([0]);
   for (const language of languages) {
@@ -139,6 +146,7 @@ function representatives(languages: readonly Language[]): number[] {
   const sorted = [...boundaries].toSorted((a, b) => a - b);
   const letters = sorted.map((from, i) => {
     const until = (sorted[i + 1] ?? CODE_MAX + 1) - 1;
+    // Prefer "a", "A", "0", "-", space and "!", so that examples are easy to read.
     const readable = [97, 65, 48, 45, 32, 33].find((letter) => letter >= from && letter <= until);
     if (readable !== undefined) return readable;
     // Avoid lone surrogates if the range has other code points.
@@ -148,9 +156,11 @@ function representatives(languages: readonly Language[]): number[] {
   return [...new Set(letters)].toSorted((a, b) => rank(a) - rank(b) || a - b);
 }
 
+/** The sort order of code points: "a", "A" and "0" first, then other printable ASCII, then the rest. */
 const rank = (letter: number): number =>
   letter === 97 || letter === 65 || letter === 48 ? 0 : letter > 32 && letter < 127 ? 1 : 2;
 
+/** Builds the NFA of the syntax tree that `read` returns. Returns null if the pattern is unsupported or too large. */
 function build(read: () => Node): Language | null {
   const edges: { ranges: readonly Range[]; to: number }[][] = [];
   const empty: number[][] = [];
@@ -221,6 +231,7 @@ class PatternParser {
     this.#letters = Array.from(source);
   }
 
+  /** Parses the whole pattern. An alternative without `^` or `$` may be preceded or followed by any text. */
   pattern(): Node {
     const anything: Node = { kind: 'repeat', part: { kind: 'set', ranges: ANY }, min: 0, max: Infinity };
     const alternatives: Node[] = [];

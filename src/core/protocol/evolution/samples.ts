@@ -1,7 +1,12 @@
 /**
- * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the compatibility checker: minimal ones,
- * full ones, and ones that cross the narrower bounds of a second schema (the *hints*). The caller tests each candidate with the
- * compiled validators. Generation is deterministic.
+ * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the compatibility checker. It produces
+ * minimal documents, documents with every property, and documents that lie just outside the bounds of a second schema. The
+ * subschemas of that second schema are called *hints*. The caller tests each candidate with the compiled validators. Generation
+ * is deterministic.
+ *
+ * The types come from `clauses.ts`. A `Part` is a subschema with the document (`of`) that resolves its references, and a list of
+ * parts is their conjunction. A `Clause` is one alternative of a schema: a single value, or one JSON type with its bounds.
+ * `Effort` is a step budget, which throws `Undecided` when it runs out.
  */
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
 import {
@@ -36,6 +41,7 @@ export const FEW: Size = { place: 10, document: 250 };
 export const MANY: Size = { place: 40, document: 1500 };
 const STRING_MAX = 4096;
 const ITEMS_MAX = 300;
+/** Property names that a schema is unlikely to declare, for testing `additionalProperties`. */
 const NEW_NAMES = ['extra', 'x-1', 'Extra', '0', '_', ''];
 
 /** Samples for a value without constraints. */
@@ -83,6 +89,7 @@ export class Samples {
     return all.toSorted((a, b) => a.size - b.size).map(({ value }) => value);
   }
 
+  /** Returns up to `limit` distinct values that satisfy `parts`. */
   #generate(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number): unknown[] {
     if (depth > DEPTH_MAX || parts.some(({ schema }) => schema === false)) return [];
     if (depth > 0 && hints.length === 0 && parts.every(({ schema }) => schema === true)) return [...ANYTHING];
@@ -101,6 +108,7 @@ export class Samples {
     return [...out.values()];
   }
 
+  /** Passes candidates to `add`: the constants that the hints mention, and then samples of each clause. */
   #collect(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number, add: (value: unknown) => void): void {
     this.#effort.spend();
     const wanted = flattenSchemas(hints);
@@ -126,6 +134,7 @@ export class Samples {
       case 'string':
         return boundaryStrings(clause, wanted);
       case 'array':
+        // Generates arrays whose lengths are at or next to the length bounds of the clause and the hints.
         return this.#arrays(clause, hints, wanted, depth, limit);
       case 'object':
         return this.#objects(clause, hints, depth, limit);
@@ -150,6 +159,7 @@ export class Samples {
     }
     const out: unknown[] = [];
     const items = new Map<number, unknown[]>();
+    // The sample values for index `i`, cached. Indexes far beyond `prefixItems` share their samples.
     const at = (i: number): unknown[] => {
       const place = Math.min(i, prefixLength(clause) + 8);
       let known = items.get(place);
@@ -190,8 +200,13 @@ export class Samples {
     return out;
   }
 
+  /**
+   * Generates a minimal object and one with all declared properties, and then variants of both with one property removed, added
+   * or changed.
+   */
   #objects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, limit: number): unknown[] {
     const named = declaredNames(clause);
+    // Collect the property names and name patterns that the hints mention. `childHints` serves only as a visitor here.
     const outerNames = new Set<string>();
     const patterns = new Set(propertyPatterns(clause));
     let [propertiesMax, newNames] = [0, NEW_NAMES];
@@ -214,6 +229,7 @@ export class Samples {
       });
     }
     for (const pattern of patterns) {
+      // With a null second argument, `stringsIncluded` answers `no` and gives an example if some string matches the pattern.
       const language = compilePattern(pattern);
       const found = language === null ? null : stringsIncluded([language], null);
       if (found?.answer === 'no') newNames = [...newNames, found.example];
@@ -302,6 +318,7 @@ function flattenSchemas(parts: readonly Part[]): SchemaObject[] {
   return out;
 }
 
+/** The hints for a nested value: the subschemas that `pick` selects from each schema that constrains the parent value. */
 function childHints(hint: Part, pick: (schema: SchemaObject) => readonly unknown[]): Part[] {
   return flattenSchemas([hint]).flatMap((schema) =>
     pick(schema)
@@ -334,6 +351,10 @@ function boundaryNumbers(clause: NumberClause, wanted: readonly SchemaObject[]):
   return [...out].map((value) => (value === 0 ? 0 : value)); // normalizes -0
 }
 
+/**
+ * Generates strings for a clause: examples of its formats, strings that match or violate the patterns of the hints, and strings
+ * just outside their length bounds.
+ */
 function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly SchemaObject[]): string[] {
   const lengths = new Set<number>();
   const out: string[] = [];
