@@ -1,7 +1,9 @@
 /**
- * Structural helpers for JSON Schema, used by projection and the compatibility checker. `bundle` copies a schema so that every
- * reference has the form `#/$defs/<key>`, and reports the references that it cannot resolve. This module does not validate
- * documents.
+ * Structural helpers for JSON Schema. They serve the code that drops unknown fields from messages (`contract-projection.ts`) and
+ * the checker that compares versions of a contract (`evolution.ts`). This module does not validate documents.
+ *
+ * `bundle` copies a schema so that every reference has the form `#/$defs/<key>`, and reports the references that it cannot
+ * resolve.
  */
 
 export type JsonSchema = boolean | SchemaObject;
@@ -9,6 +11,7 @@ export interface SchemaObject {
   readonly [keyword: string]: unknown;
 }
 
+/** A schema (`root`), with the targets of all its references in `defs`. */
 export interface Bundle {
   readonly root: JsonSchema;
   readonly defs: Readonly<Record<string, JsonSchema>>;
@@ -24,7 +27,10 @@ export interface Bundle {
 /** Far deeper than any real schema, and shallow enough that recursive walks cannot overflow the stack. */
 const DEPTH_MAX = 200;
 
-/** Keywords whose value is one schema. The next lists have those with an array of schemas, a map of schemas, and definitions. */
+/**
+ * Keywords whose value is one schema. The three lists after this one have the keywords whose value is an array of schemas, a map
+ * of schemas, and a map of definitions.
+ */
 export const SCHEMA_KEYWORDS: readonly string[] = [
   'items',
   'additionalProperties',
@@ -156,6 +162,7 @@ export function bundle(schema: unknown): Bundle {
   return { root, defs, trouble: [...trouble], malformed };
 }
 
+/** Keywords that apply further schemas to the same value, instead of to its items or properties. */
 const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'if', 'dependentSchemas', '$ref', '$dynamicRef', '$recursiveRef'];
 
 /**

@@ -1,22 +1,25 @@
 /**
- * Reconstructs which key belonged to which member, and when, from a ledger's `membership` entries. The entries are verified by
- * the same `KeyRing` that hosts use, so the ledger's writer need not be trusted. The exceptions are the initial authorities and
- * the original times of records from a realm that the host joined later, which the ledger can only assert.
+ * Reconstructs which signing key belonged to which member (a host, agent or operator), and when, from a ledger's `membership`
+ * entries. The entries are verified by `KeyRing`, the same class in which running hosts track valid keys, so the ledger's writer
+ * need not be trusted.
+ *
+ * Two things cannot be verified, and are taken as the ledger states them. One is the set of *authorities*, the configured root
+ * keys that admit members. The other is the original time of a record that predates the host's joining the realm.
  */
 import { fromHex, fromUtf8, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
 import { type KeyRow, KeyRing } from './key-ring.ts';
 
 /**
- * The body of a `membership` entry. Bytes are in lower-case hexadecimal. `at` is the time from which it applies, if that precedes
- * the entry: a host that joins late learns of keys that were valid earlier.
+ * The body of a `membership` entry. Bytes are in lower-case hexadecimal. `at` is set if the fact applied before the entry was
+ * written, as when a host that joins late learns of older keys.
  */
 export type KeyFact =
   /** An authority that the configuration trusts. */
   | { readonly authority: string; readonly publicKey: string; readonly at?: Millis }
-  /** A key was admitted, succeeded or revoked: the signed record (`membership.ts`). */
+  /** A signed record that admits, rotates or revokes a key. `membership.ts` defines its format. */
   | { readonly record: string; readonly at?: Millis }
-  /** The verifier key (see `noteKey`) that signs this log's checkpoints from here on. */
+  /** The public key that verifies this log's checkpoints from here on, in the text format of `noteKey` in `checkpoint.ts`. */
   | { readonly checkpoints: string };
 
 export class KeyHistory {

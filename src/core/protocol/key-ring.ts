@@ -1,7 +1,9 @@
 /**
- * The key ring, which tracks the public keys that may sign for each member at any time. It is built by applying the membership
- * log's records in order, so hosts that have read the same log have the same ring. The key states follow NIST SP 800-57 part 1,
- * section 5.3.4:
+ * The key ring, which tracks the public keys that may sign for each *member* (a host, agent or operator) at any time. It is built
+ * by applying the signed records of the realm's membership log in order, so hosts that have read the same log have the same ring.
+ *
+ * A record *admits* a member's key, announces the *successor* of a key, or *revokes* a key. Only an *authority*, a root key from
+ * the configuration, may admit. The key states follow NIST SP 800-57 part 1, section 5.3.4:
  *
  *   admitted ──▶ pending ──`from`──▶ active ──successor's `from`, or `until`──▶ verify-only
  *
@@ -48,7 +50,7 @@ export interface KeyRow {
   readonly id: string;
   readonly authority: boolean;
   readonly from: Millis;
-  /** Exclusive, or null if the key never expires. */
+  /** The end of the active period (exclusive), or null if the key never expires. */
   readonly until: Millis | null;
   /** Signatures from this time on are invalid. Null if the key was not revoked. */
   readonly revokedFrom: Millis | null;
@@ -58,9 +60,10 @@ interface Entry {
   readonly member: string;
   readonly publicKey: Uint8Array;
   readonly from: Millis;
-  /** Exclusive. It moves earlier when a successor is announced. */
+  /** The end of the active period (exclusive). It moves earlier when a successor is announced. */
   until: Millis;
   revokedFrom: Millis;
+  /** Whether a successor has been announced. */
   succeeded: boolean;
   readonly authority: boolean;
 }
@@ -127,6 +130,10 @@ export class KeyRing {
     return this.#applyRecord(read.record, signer, at);
   }
 
+  /**
+   * Checks that `signer` is entitled to make this record, and applies it. `record.about` is the id of the key being revoked or
+   * replaced.
+   */
   #applyRecord(record: Membership, signer: Entry, at: Millis): Refusal | null {
     const { kind, member, from, until } = record;
     if (kind === 'revoked') {

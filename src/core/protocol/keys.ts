@@ -6,9 +6,9 @@
  *   key id     = first 16 bytes of SHA-256(public key)
  *   signature  = Ed25519(secret, "skein/<context>/1" || 0x00 || SHA-256(bytes))
  *
- * The context provides domain separation, so a frame's signature is not valid for a certificate. Pre-hashing makes a 1 MiB frame
- * cost one SHA-256 pass instead of two SHA-512 passes, and the ledger already relies on SHA-256 being collision-resistant. See
- * RFC 8032 and RFC 5869.
+ * The *generation* counts the rotations of a key. The *context* names the purpose of a signature, so that a signature made for a
+ * batch of messages (a frame) is not valid for a certificate, for example. Pre-hashing makes a 1 MiB frame cost one SHA-256 pass
+ * instead of two SHA-512 passes, and the ledger already relies on SHA-256 being collision-resistant. See RFC 8032 and RFC 5869.
  */
 import { assert, concat, hex, utf8 } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -104,7 +104,7 @@ function signedBytes(context: SigningContext, bytes: Uint8Array, primitives: Cry
   return concat(prefix, primitives.hash(bytes));
 }
 
-/** Derives and caches all keys of one seed. A member's generation increases with each rotation. */
+/** Derives and caches the keys of all members (the host and its agents) from one seed. */
 export class KeyChain {
   readonly #crypto: Crypto;
   readonly #seed: Uint8Array;

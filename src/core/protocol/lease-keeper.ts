@@ -1,16 +1,18 @@
 /**
- * Tracks a host's permission lease, the time until which it may start effects without checking the halt log again. A lease always
- * ends at most two seconds after the log was read, whatever the network does. The class does no I/O. There are two ways to renew:
+ * Tracks a host's *permission lease*: the time until which it may start effects without checking the log of halt orders again. A
+ * lease always ends at most two seconds after the log was read, whatever the network does. The class does no I/O. There are two
+ * ways to renew a lease:
  *
- * - By request. The host asks the *issuer*, which keeps the halt log. The lease runs for two seconds from when the request was
- * sent, on the host's monotonic clock. On a single machine, each read of the log file counts as a request.
+ * - By request. The host asks the *issuer*, the process that keeps the halt log. The lease runs for two seconds from when the
+ * request was sent, on the host's monotonic clock. On a single machine, each read of the log file counts as a request.
  * - By broadcast. The issuer announces twice a second when it last read the log. The lease runs for two seconds from that time,
- * minus the host's clock error bound. A host whose bound exceeds 250 ms cannot tell an announcement's age, and must use requests.
+ * minus the host's clock error bound (`boundMs`), the most by which its clock may differ from the issuer's. A host whose bound
+ * exceeds 250 ms cannot tell an announcement's age, and must use requests.
  */
 import type { Millis, MonotonicMillis } from '../kernel/index.ts';
 
 export interface PermissionLease {
-  /** On the monotonic clock of the host that holds the lease. */
+  /** When the lease ends, on the monotonic clock of the host that holds it. */
   readonly until: MonotonicMillis;
   /** The latest halt epoch that the issuer had read. A host at a lower epoch has missed an order. */
   readonly epoch: number;

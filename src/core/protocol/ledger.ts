@@ -29,7 +29,7 @@ import type { ReadMerkleNode } from '../structures/index.ts';
 
 export const LEDGER_HEADER_BYTES: number = 96;
 export const LEDGER_HASH_BYTES: number = 32;
-export const LEDGER_BODY_BYTES_MAX: number = 1024 * 1024; // the size of one frame
+export const LEDGER_BODY_BYTES_MAX: number = 1024 * 1024; // Equal to the size limit of a frame of messages between hosts.
 
 /** The kinds of entry. The numbers are stored on disk, so never change or reuse one. */
 export const LEDGER_KINDS = {
@@ -69,7 +69,10 @@ export interface LedgerHeader {
 
 export type Hash = (bytes: Uint8Array) => Uint8Array;
 
-/** Throws `InvariantError` if a number does not fit its field, because it would otherwise wrap silently in a permanent record. */
+/**
+ * Encodes a header. Throws `InvariantError` if a number does not fit its field, because it would otherwise wrap silently in a
+ * permanent record.
+ */
 export function encodeLedgerHeader(header: LedgerHeader): Uint8Array {
   const bytes = new Uint8Array(LEDGER_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
@@ -216,8 +219,9 @@ export function ledgerLeafFromHash(header: Uint8Array, bodyHash: Uint8Array, has
 }
 
 /**
- * The entry indexes that the body of an `erasure` entry lists (`{"erased":[3,4],...}`). Their bodies are erased in the
- * transaction that writes it. Only indexes below `own`, the entry's own index, are returned.
+ * Parses the body of an `erasure` entry (`{"erased":[3,4],...}`), and returns the indexes of the entries that it lists. The
+ * bodies of those entries are erased in the transaction that writes the erasure entry. `own` is the index of the erasure entry
+ * itself, and only lower indexes are returned.
  */
 export function erasedIndexes(body: Uint8Array, own: number): readonly number[] {
   let value: unknown;
@@ -231,15 +235,18 @@ export function erasedIndexes(body: Uint8Array, own: number): readonly number[] 
   return erased.filter((index): index is number => Number.isSafeInteger(index) && index >= 0 && index < own);
 }
 
-/** What a proof needs of an entry: its leaf, and the inner nodes that it completes from level 1 up, 32 bytes each. */
+/**
+ * What a Merkle proof needs from one entry. `nodes` holds the roots of the complete subtrees that end at this entry, from level 1
+ * up, 32 bytes each.
+ */
 export interface LedgerProofData {
   readonly leaf: Uint8Array;
   readonly nodes: Uint8Array;
 }
 
 /**
- * Returns a function that reads Merkle nodes from the entries that completed them. It throws `InvariantError` if an entry lacks
- * its nodes.
+ * Returns a function that reads the Merkle node at a level and index. Each node is stored with the last entry of its subtree. The
+ * function throws `InvariantError` if that entry lacks the node.
  */
 export function ledgerNodes(place: (index: number) => LedgerProofData): ReadMerkleNode {
   return (level, index) => {

@@ -1,9 +1,12 @@
 /**
- * Size limits for messages, both in frames between hosts and in JSON from other programs. They are enforced before memory or time
- * is spent on a message.
+ * Size limits for messages, both in frames (the batches of messages that hosts exchange) and in JSON from other programs. They
+ * are enforced before memory or time is spent on a message.
  */
 
-/** The largest frame including its tag, and the largest CloudEvent. It is a quarter of what may be pending for one peer. */
+/**
+ * The largest frame including its authentication tag, and the largest CloudEvent. It is a quarter of the 4 MiB that may be
+ * pending for one peer.
+ */
 export const FRAME_BYTES_MAX: number = 1024 * 1024;
 /** The number of messages at which a frame should be sent. Larger batches save no measurable CPU and add latency. */
 export const FRAME_MESSAGES_FLUSH = 256;

@@ -1,6 +1,10 @@
 /**
- * The binary format of membership records, which assign a key to a member for a period, or revoke it. They are signed, so anyone
- * who trusts the authorities' keys can verify from the ledger which key was valid when. `key-ring.ts` interprets them.
+ * The binary format of membership records, which assign a signing key to a *member* (a host, agent or operator) for a period, or
+ * revoke it. In an *admission*, an *authority* (a configured root key) assigns the key. In a *succession*, a member replaces its
+ * own key.
+ *
+ * The records are signed, so anyone who trusts the authorities' keys can verify from the ledger which key was valid when.
+ * `key-ring.ts` interprets them.
  *
  * The layout is big-endian:
  *
@@ -17,7 +21,7 @@
  *   84            the member's name, and a 64-byte signature over all preceding bytes
  *
  * Admissions and successions end with a second signature of the same bytes by the new key. This proof of possession keeps a
- * member from claiming another's key.
+ * member from claiming another member's key.
  */
 import { assert, concat, equalBytes, fromUtf8, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -36,7 +40,7 @@ export interface Membership {
   readonly until: Millis;
   /** 32 bytes; zeros for a revocation. */
   readonly publicKey: Uint8Array;
-  /** 16 bytes: the key that is succeeded or revoked; zeros for an admission. */
+  /** The 16-byte id of the key that is replaced or revoked; zeros for an admission. */
   readonly about: Uint8Array;
 }
 
@@ -58,7 +62,8 @@ export function requestAdmission({ key, ...record }: Admission, authorityId: Uin
 }
 
 /**
- * Signs an admission request as the authority. Returns null unless the request is for exactly the member and key in `decided`.
+ * Signs an admission request as the authority. `decided` is the member and key that the authority has agreed to admit. Returns
+ * null if the request is for anything else.
  */
 export function grantAdmission(
   request: Uint8Array,

@@ -1,6 +1,6 @@
 /** The `# HELP` and `# TYPE` lines of the Prometheus text format. */
 
-/** By name, without the prefix `skein_`. */
+/** The help text of each metric, keyed by its name without the prefix `skein_`. */
 export const METRIC_HELP: Readonly<Record<string, string>> = {
   agent_awaiting_budget: 'Messages that are suspended until a budget has room',
   agent_breaker_open: 'Is 1 while the circuit breaker of the agent is open',

@@ -1,7 +1,7 @@
 /**
- * An anti-replay window (RFC 6479) for one direction of a session. A 128-byte bitmap records which of the last 1,024 sequence
- * numbers have arrived. Each frame is accepted once, in any order within the window, and older frames are rejected. The caller
- * first checks `refuses`, then authenticates the frame, and only then calls `accept`.
+ * An anti-replay window (RFC 6479) for the frames (batches of messages) that one host receives from another. A 128-byte bitmap
+ * records which of the last 1,024 sequence numbers have arrived. Each frame is accepted once, in any order within the window, and
+ * older frames are rejected. The caller first checks `refuses`, then authenticates the frame, and only then calls `accept`.
  */
 import type { Refusal } from './refusal.ts';
 

@@ -3,7 +3,10 @@
  * loading contracts.
  */
 
-/** Why a change whose checks pass still needs a person's decision. `allow:` approves a kind in advance. */
+/**
+ * The reasons for which a change whose checks pass still needs a person's decision. The `allow:` setting approves a kind in
+ * advance.
+ */
 export const REVIEW_KINDS = [
   'lock-file',
   'dependency',
@@ -30,6 +33,6 @@ export const REVIEW_KINDS = [
 ] as const;
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
 
-/** The kinds that are only shown with a change, unless `hold:` names them. */
+/** The kinds that by default are only reported and do not hold a change for review. The `hold:` setting makes them hold it. */
 export const FLAG_KINDS = ['new-dependency', 'network-call', 'special-case'] as const;
 export type FlagKind = (typeof FLAG_KINDS)[number];

@@ -1,6 +1,7 @@
 /**
- * An LRU cache of the host on which each agent was last known to be. A placement with an older epoch never replaces a newer one.
- * On a miss, the caller queries the directory.
+ * An LRU cache of the host on which each agent was last known to be. On a miss, the caller queries the *directory*, the
+ * authoritative map from agents to hosts. Each placement (`Place`) has an epoch, which increases when the agent moves. A
+ * placement with an older epoch never replaces a newer one.
  */
 import { assert } from '../kernel/index.ts';
 import type { Place } from './envelope.ts';

@@ -1,6 +1,6 @@
 /**
- * Finds mistakes that a JSON Schema validator would silently ignore, and so accept any value. The most common one is a plain
- * object of fields in place of a schema.
+ * Finds mistakes in a JSON Schema that a validator would silently ignore, with the result that it accepts any value. The most
+ * common mistake is a plain object of fields in place of a schema.
  */
 import { describeValue, isPlainObject, nearest, jsonPointer } from '../kernel/index.ts';
 import {
@@ -14,6 +14,7 @@ import {
 } from './json-schema.ts';
 import { isStandardSchema } from './standard-schema.ts';
 
+/** The keywords that constrain a value, as opposed to those that only document it. */
 const ASSERTIONS: readonly string[] = [
   ...[SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, COUNT_KEYWORDS, NUMBER_KEYWORDS].flat(),
   ...'type const enum required multipleOf pattern format uniqueItems dependentRequired dependencies'.split(' '),
@@ -29,7 +30,10 @@ const KNOWN: ReadonlySet<string> = new Set([
 const DEPTH_MAX = 200;
 const WRAP_FIELDS = 'to describe an object, wrap its fields in Type.Object() or z.object()';
 
-/** What is wrong with the schema, or null. Unknown keywords beside known ones are annotations, unless they look like a typo. */
+/**
+ * Describes what is wrong with the schema, or returns null. An unknown keyword is allowed as an annotation if the schema also has
+ * a known keyword, unless it looks like a typo.
+ */
 export function findSchemaMistake(schema: unknown, path: readonly string[] = []): string | null {
   if (typeof schema === 'boolean') return null;
   const at = (problem: string): string => (path.length === 0 ? problem : `${jsonPointer(path)}: ${problem}`);
@@ -75,6 +79,7 @@ function invalidValue(keyword: string, value: unknown): string | null {
   return broken === undefined ? null : `${describeValue(broken)} is not a regular expression (with the u flag)`;
 }
 
+/** Describes the problem with a keyword that JSON Schema does not define. Returns null if it can pass as an annotation. */
 function unknownKeyword(schema: object, keyword: string, value: unknown): string | null {
   if (/^(x-|\$|~)/.test(keyword)) return null;
   const isSchema = '~kind' in schema || ASSERTIONS.some((known) => Object.hasOwn(schema, known));
@@ -83,6 +88,7 @@ function unknownKeyword(schema: object, keyword: string, value: unknown): string
   return near === null ? null : `unknown keyword "${keyword}"; did you mean "${near}"? Start your own keywords with "x-"`;
 }
 
+/** Whether a schema library made the value. TypeBox marks its schemas with a `~kind` property. */
 function isBuiltSchema(value: unknown): boolean {
   return isStandardSchema(value) || (isPlainObject(value) && '~kind' in value);
 }

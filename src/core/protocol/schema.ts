@@ -88,7 +88,7 @@ export function provideValidatorLibrary(from: () => Library): void {
   provided = from;
 }
 
-/** Returns the validator library. The first call loads 235 modules, so a host makes it before it opens. */
+/** Returns the validator library. The first call loads 235 modules, so a host calls this before it starts handling messages. */
 export function validatorLibrary(): Library {
   assert(library !== null || provided !== null, 'no schema validator is loaded: import a runtime first');
   return (library ??= provided!());

@@ -1,6 +1,7 @@
 /**
- * Authenticates the senders of messages between hosts. A host may send as itself or as one of its actors, and as an agent if it
- * presents that agent's delegation certificate. Some contracts always need the author's own signature.
+ * Authenticates the senders of messages between hosts. A host may send as itself or as one of its actors. It may send as an agent
+ * only if it presents a *delegation certificate*, in which the agent's key authorizes that host for a limited time. Some
+ * contracts (see `needsOwnSignature`) require more: each message must be signed by its author's own key.
  *
  * This module signs such messages for the local host and its agents, and caches verified certificates. A signature is sent beside
  * its message, not inside it, so signatures are kept in a weak map keyed by the envelope.
@@ -17,6 +18,7 @@ import { signMessage, verifyMessage } from './signature.ts';
 const DELEGATIONS_MAX = 65_536; // about twice 30,000 agents; an evicted certificate must be presented again
 
 export interface SenderAuthenticatorOptions {
+  /** The public keys of the realm's members, with their validity and revocations. */
   readonly ring: KeyRing;
   /** `host:<realm>/<host>` */
   readonly host: string;
@@ -26,6 +28,7 @@ export interface SenderAuthenticatorOptions {
   readonly signer: (member: string, now: Millis) => Signer;
 }
 
+/** A verified certificate: what it permits (`delegation`), and the id of the key that signed it. */
 interface PresentedCertificate {
   readonly delegation: Delegation;
   readonly key: string;
@@ -88,8 +91,8 @@ export class SenderAuthenticator {
   }
 
   /**
-   * Checks that `host` may send this envelope, and returns null if so. `relays` is true if `host` is the bus's hub, which has
-   * already checked the original sender.
+   * Checks that the peer `host` may send this envelope, and returns null if so. `relays` is true if that peer is the hub of the
+   * bus, which forwards other hosts' messages and has already checked the original sender.
    */
   checkSender(envelope: Envelope, host: string, signature: Uint8Array | null, relays: boolean, now: Millis): Refusal | null {
     const { source } = envelope;
@@ -109,8 +112,9 @@ export class SenderAuthenticator {
   }
 
   /**
-   * Implements a host's `verify` for a message that the bus is not delivering right now. A retried dead letter (`isRetry`) passes
-   * if its author's key is still valid. Any other message passes only if this host is its author.
+   * Checks the sender of a message that is not arriving from the bus, and so has not just passed `checkSender`. A message that
+   * this host wrote always passes. A retried dead letter (`isRetry`) passes if its author's key is still valid. Any other message
+   * is refused.
    */
   verify(envelope: Envelope, isRetry: boolean, now: Millis): Refusal | null {
     const { source, keyId } = envelope;
@@ -152,6 +156,7 @@ export class SenderAuthenticator {
     return verifyMessage(bytes, signature, author, this.#options.ring, now);
   }
 
+  /** Checks that `host` has presented a valid certificate for the sending agent, and that it covers this kind of contract. */
   #checkCertificate(envelope: Envelope, host: string, contract: Contract | undefined, now: Millis): Refusal | null {
     const { source, type } = envelope;
     if (!source.startsWith('agent:'))

@@ -1,7 +1,9 @@
 /**
- * An authenticated session between two hosts, with a MAC key and a sequence counter for each direction, and a replay window for
- * incoming frames. Sessions come from a handshake and are never persisted, so a restart cannot reuse a sequence number under the
- * same key. Both hosts know both keys, so a MAC proves nothing to a third party.
+ * An authenticated session between two hosts. It protects *frames*, the batches of messages that they exchange. It has a MAC key
+ * and a sequence counter for each direction, and a window of received sequence numbers to reject replays.
+ *
+ * Sessions come from a handshake and are never persisted, so a restart cannot reuse a sequence number under the same key. Both
+ * hosts know both keys, so a MAC proves nothing to a third party.
  */
 import { assert, equalBytes, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -13,8 +15,10 @@ export const SESSION_LIFE: Millis = 60 * 60 * 1000;
 export const SESSION_FRAMES_MAX: number = 2 ** 32;
 /** Extra time for receiving frames that were sent just before the session expired. */
 const SESSION_GRACE: Millis = 60 * 1000;
-const RENEWAL_SHARE = 0.75; // leaves 15 minutes for retrying the handshake
+// Renewal starts after this fraction of the lifetime, which leaves 15 minutes for retrying the handshake.
+const RENEWAL_SHARE = 0.75;
 
+/** What a handshake has established. `version` is the protocol version, and `since` is when the session began. */
 export interface SessionTerms {
   /** 8 bytes, the same on both sides. */
   readonly id: Uint8Array;

@@ -25,20 +25,26 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** Standard JSON Schema, which libraries may offer beside validation. */
+/** The optional Standard JSON Schema extension, with which a library converts its schemas to JSON Schema. */
 interface Converting {
   readonly jsonSchema?: { readonly output: (options: { target: string; libraryOptions?: unknown }) => unknown };
 }
 
 export const FINDINGS_MAX = 10;
 
-/** Refinements have no JSON Schema. The library still enforces them, so they may be left out of the description. */
+/**
+ * Conversion options, by library, that skip refinements (custom validation functions) instead of failing on them. JSON Schema
+ * cannot express a refinement, but the library still enforces it.
+ */
 const WITHOUT_REFINEMENTS: ReadonlyMap<string, unknown> = new Map<string, unknown>([
   ['arktype', { fallback: { predicate: ({ base }: { readonly base: unknown }) => base } }],
   ['valibot', { errorMode: 'ignore' }],
 ]);
 
-/** The output of `z.toJSONSchema()` has a hidden `~standard` property, but is JSON Schema and is hashed as that. */
+/**
+ * Whether the value is a Standard Schema. The output of `z.toJSONSchema()` also has a hidden `~standard` property, but it is JSON
+ * Schema and must be treated and hashed as such. It is recognized by its `$schema`.
+ */
 export function isStandardSchema(schema: unknown): schema is StandardSchema {
   if ((typeof schema !== 'object' && typeof schema !== 'function') || schema === null || !('~standard' in schema)) return false;
   return !isPlainObject(schema) || !Object.hasOwn(schema, '$schema');
@@ -49,7 +55,7 @@ export function validateStandard(schema: StandardSchema, value: unknown): Valida
   try {
     const result = schema['~standard'].validate(value) as { readonly value?: unknown; readonly issues?: Iterable<Issue> };
     if ('then' in result) {
-      (result as PromiseLike<unknown>).then(undefined, () => {}); // would be an unhandled rejection
+      (result as PromiseLike<unknown>).then(undefined, () => {}); // Swallow a rejection, which would otherwise be unhandled.
       return { findings: [{ path: '/', message: 'a refinement of the schema threw, or is asynchronous' }] };
     }
     if (result.issues === undefined) return { value: result.value };

@@ -1,5 +1,5 @@
 /**
- * Parses and builds bus subjects, the addresses to which a bus delivers messages. They differ from names such as
+ * Parses and builds bus subjects, the addresses to which the message bus delivers. They differ from names such as
  * `agent:<realm>/<path>`, which identify a sender or receiver but not its location.
  *
  *   sk.<realm>.h.<host>                                    one host
@@ -8,7 +8,8 @@
  *   sk.<realm>.q.<pool>                                    one of the pool's competing members
  *   sk.<realm>.c                                           control
  *
- * A topic without a bucket stands for all 64 of its buckets.
+ * A *topic* carries the messages of one contract, and is partitioned into 64 *buckets*. A topic subject without a bucket stands
+ * for all of them.
  */
 import { assert } from '../kernel/index.ts';
 

@@ -1,12 +1,12 @@
 /** The form in which the id of an end user travels with messages. */
 import { sha256Hex } from '../kernel/index.ts';
 
-const JSON_CHARS_MAX = 512; // fits into an envelope's `session`
+const JSON_CHARS_MAX = 512; // Short enough for the `session` field of an envelope, which carries it.
 const SHORTENED = /…[0-9a-f]{64}$/;
 
 /**
- * Returns the id, or a prefix plus its hash if it is long. An id that only looks shortened is hashed too, so that it cannot
- * impersonate another user.
+ * Returns the id unchanged if it is short, and otherwise a prefix of it followed by `…` and its hash. An id that already has this
+ * shortened form is hashed too, so that it cannot impersonate the user whose long id shortens to it.
  */
 export function userKey(id: string): string {
   const json = JSON.stringify(id);

@@ -1,4 +1,7 @@
-/** Turns a schema into the validator that a contract uses for its data or its result. */
+/**
+ * Turns a schema into the validator that a contract uses for its data or its result. The schema is either JSON Schema or a
+ * Standard Schema, the common interface of libraries such as Zod and Valibot.
+ */
 import type { TSchema } from 'typebox';
 import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../kernel/index.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
@@ -12,9 +15,9 @@ import {
   validateStandard,
 } from './standard-schema.ts';
 
-/** Validates values of type `T`. `I` is what callers may pass besides: `T` before defaults are applied. */
+/** Validates values of type `T`. Callers may also pass the type `I`, which is `T` before the schema's defaults are applied. */
 export interface Validator<T = unknown, I = never> {
-  /** The JSON Schema of a valid value. It leaves out refinements, which are enforced all the same. */
+  /** The JSON Schema of a valid value. It leaves out refinements (custom validation functions), which are still enforced. */
   readonly schema: TSchema;
   /** Whether the value is valid as it is, without applying defaults. Never throws. */
   check(this: void, value: unknown): value is T;
@@ -81,8 +84,9 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
 }
 
 /**
- * Every host that receives a message validates it again, and sees only the schema's stored output. So an output is valid only if
- * the schema accepts it and leaves it unchanged.
+ * Builds the validator of a Standard Schema. Such a schema can transform a value, for example by filling in defaults, and the
+ * transformed output is what gets sent and stored. Every host that receives the message validates that output again. So a value
+ * is valid only if the schema accepts it and leaves it unchanged.
  */
 function standardValidator<T, I>(owner: string, standard: StandardSchema): Validator<T, I> {
   const schema = describeStandard(owner, standard);
@@ -110,7 +114,10 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
   return { schema, check, explain: (value) => findings(value).map(formatFinding), parse };
 }
 
-/** The path of the first value that `output` adds or changes. Fields that it only drops do not count. */
+/**
+ * Returns the path of the first value that `output` adds to or changes in `input`, or null if there is none. Dropped fields do
+ * not count.
+ */
 function findChange(input: unknown, output: unknown): string[] | null {
   if (input === output) return null;
   const isAlike = Array.isArray(output)

@@ -1,7 +1,7 @@
 /**
- * The low-level writer and reader of message payloads. A payload has two sections (*lanes*): one for numbers, lengths and tags,
- * and one for the concatenated characters of all strings. A message thus needs only one UTF-8 conversion, which is the dominant
- * cost. Both classes record the first problem instead of throwing.
+ * The low-level writer and reader of message payloads. A payload has two sections, called *lanes*. The *number lane* holds
+ * numbers, lengths and tags, and the *text lane* holds the concatenated characters of all strings. A message thus needs only one
+ * UTF-8 conversion, which is the dominant cost. Both classes record a problem in their `problem` field instead of throwing.
  *
  * Unsigned integers are canonical LEB128 varints: seven bits per byte, least significant first, without a redundant last byte.
  */
@@ -10,12 +10,12 @@ import { FRAME_BYTES_MAX, fitsStringLimit, utf8Length } from './limits.ts';
 
 const BYTES_START = 64 * 1024;
 /**
- * A marker in place of a string's length. The string has a lone surrogate, so it follows as a JSON literal. No real length is
- * this large.
+ * Written in place of the length of a string that has a lone surrogate, which UTF-8 cannot encode. The string then follows as an
+ * escaped JSON literal. No real length is this large.
  */
 const ESCAPED = 2 ** 21;
 const PATH_SEGMENT_MAX = 100;
-const BYTES_KEPT: number = 256 * 1024; // each peer has a writer, so a larger buffer is released on reset
+const BYTES_KEPT: number = 256 * 1024; // `reset` releases a buffer larger than this, because there is one writer for each peer.
 
 /** Writes a payload. Each write method returns false on failure and sets `problem`. */
 export class Writer {
@@ -28,7 +28,7 @@ export class Writer {
   problem = '';
   /** The location of the problem in the payload, such as `/orders/3/total`, or '' for the root. */
   path = '';
-  /** True if the failure was the size limit, so the message may fit in an empty frame. */
+  /** True if the write failed because of the size limit. The message may then still fit into a new, empty batch. */
   overflow = false;
   readonly #bytesMax: number;
   #view = new DataView(this.bytes.buffer);
@@ -256,7 +256,7 @@ export class Reader {
       const value: unknown = literal.startsWith('"') ? JSON.parse(literal) : null;
       if (typeof value === 'string' && !isWellFormed(value) && JSON.stringify(value) === literal) return value;
     } catch {
-      // refused below
+      // Invalid JSON is refused below.
     }
     this.refuse('an escaped string is not canonically encoded');
     return '';

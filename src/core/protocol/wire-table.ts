@@ -1,6 +1,7 @@
 /**
- * The wire table, which numbers the contracts that two hosts share. `contract-registry.ts` negotiates that set. Each frame
- * carries the fingerprint of its table, so a number is never decoded with the wrong table.
+ * The wire table, which numbers the contracts that two hosts share, so that an encoded message can name its contract by number.
+ * `contract-registry.ts` negotiates that set. Each frame (batch of messages) carries the fingerprint of its table, so a number is
+ * never decoded with the wrong table.
  */
 import { assert, canonicalJson, sha256, utf8 } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -12,6 +13,7 @@ export type Result<T> = { readonly ok: true; readonly value: T } | { readonly ok
 export const CONTRACTS_MAX = 0xffff; // numbers have 16 bits, and 0 marks a contract that was not negotiated
 export const FINGERPRINT_BYTES = 8;
 
+/** A contract with its number, and the codec (`shape`) for its payloads. */
 export interface WireEntry {
   readonly number: number;
   readonly contract: Contract;

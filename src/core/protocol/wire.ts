@@ -1,8 +1,11 @@
 /**
  * The binary encoding of payloads. A contract's schema is compiled once into a codec, its `Shape`. Both hosts have the schema, so
  * field names, types and order are never sent. The encoding is stateless, so no message affects how another is read. Whatever the
- * schema leaves open (`Type.Any`, open objects, references) uses a generic, self-describing form. `wire-lanes.ts` has the
- * primitives.
+ * schema leaves open (`Type.Any`, objects that allow undeclared fields, references) uses a *generic*, self-describing form.
+ *
+ * The `Writer` and `Reader` of `wire-lanes.ts` provide the primitives. They keep the characters of all strings in a *text lane*,
+ * and everything else in a *number lane*. On an error they record a `problem` with `refuse` instead of throwing, and `within`
+ * adds the path of the failing value.
  *
  *   integer        a varint, with a sign bit unless the schema excludes negative values
  *   number         8 bytes
@@ -15,8 +18,8 @@
  *   record         the count, then each key and value
  *   object         a presence bit for each optional field, then the fields sorted by name
  *
- * A value that would not survive a round trip (undefined in an array, NaN, an unknown field of a closed object) is rejected when
- * it is written. The schema's other constraints are left to the contract's `check`.
+ * A value that would not survive a round trip (undefined in an array, NaN, a field that the schema does not allow) is rejected
+ * when it is written. The schema's other constraints are left to the contract's `check`.
  */
 import { setField } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -26,7 +29,8 @@ import type { Reader, Writer } from './wire-lanes.ts';
 /** The encoder and decoder for one schema. */
 export interface Shape {
   /**
-   * The fewest bytes that a value takes in the number lane. An array of zero-size items could otherwise claim a billion of them.
+   * The fewest bytes that a value takes in the number lane. Arrays of zero-byte items use the generic form, because a few forged
+   * bytes could otherwise claim a billion items.
    */
   readonly bytesMin: number;
   write(value: unknown, to: Writer): boolean;
@@ -41,7 +45,7 @@ export function compileShape(contract: Contract): Shape {
   return compileSchema(contract.schema, DEPTH_START);
 }
 
-/** The generic codec, for a payload whose contract was not negotiated. */
+/** The generic codec, for a payload whose contract the two hosts do not share. */
 export const ANY_SHAPE: Shape = {
   bytesMin: 1,
   write: (value, to) => writeAny(value, to, DEPTH_START),
@@ -211,7 +215,10 @@ function arrayShape(schema: Schema, depth: number): Shape {
   };
 }
 
-/** An object that declares one of these has the generic form, which reads them back as own properties. */
+/**
+ * An object whose schema declares one of these property names uses the generic form, which safely reads them back as own
+ * properties.
+ */
 const GENERIC_NAMES: ReadonlySet<string> = new Set(['__proto__', 'constructor', 'prototype']);
 
 function objectShape(schema: Schema, depth: number): Shape {
@@ -245,6 +252,7 @@ interface Field {
   readonly inherited: boolean;
 }
 
+/** The codec of an object that allows only its declared fields: the presence bits of the optional fields, and then the values. */
 function closedObject(fields: readonly Field[]): Shape {
   const optional = fields.filter((field) => field.optional).length;
   const bitBytes = Math.ceil(optional / 8);
@@ -295,14 +303,17 @@ function closedObject(fields: readonly Field[]): Shape {
   };
 }
 
-/** A fast count that includes keys with undefined values. It nearly always equals `countFields`. */
+/**
+ * Counts all keys, including those whose value is undefined. It is faster than `countFields`, and nearly always gives the same
+ * number.
+ */
 function countKeys(object: Record<string, unknown>): number {
   let count = 0;
   for (const _ in object) count += 1;
   return count;
 }
 
-/** Enumerable fields that are not undefined; JSON would not write those either. */
+/** Counts the enumerable fields whose value is not undefined. These are the fields that JSON would write. */
 function countFields(object: Record<string, unknown>): number {
   let count = 0;
   for (const name in object) if (object[name] !== undefined) count += 1;

@@ -4,10 +4,10 @@
  * through other witnesses. A log that was truncated, rewritten or shown in two versions fails this test, and the two
  * contradictory signed checkpoints prove it. The outcomes are:
  *
- * - `continued`: the witness countersigns, and keeps only this checkpoint.
+ * - `continued`: the log has only grown. The witness countersigns, and keeps only this checkpoint.
  * - `late`: the checkpoint is outdated and is ignored.
  * - `unproven`: the witness asks for consistency proofs and signs nothing.
- * - `split`: the witness never signs for this log again.
+ * - `split`: the checkpoint contradicts a known one. The witness never signs for this log again.
  */
 import { equalBytes, utf8 } from '../kernel/index.ts';
 import { checkConsistency, merkleLeaf, MerkleRange } from '../structures/merkle.ts';
@@ -20,7 +20,9 @@ export interface SeenCheckpoint {
   readonly note: string;
 }
 
-/** A consistency proof that the offered log extends the log of `before` entries. */
+/**
+ * A Merkle consistency proof that the log of the offered checkpoint extends the same log at an earlier size of `before` entries.
+ */
 export interface Continuation {
   readonly before: number;
   readonly path: readonly Uint8Array[];
@@ -30,7 +32,7 @@ export type CheckpointVerdict =
   | { readonly kind: 'continued' }
   /** The checkpoint is smaller than a known one, because it was delayed or came from a stale copy. */
   | { readonly kind: 'late' }
-  /** `from` lists the sizes from which a proof is missing. */
+  /** `from` lists the sizes of the known checkpoints for which a consistency proof is missing. */
   | { readonly kind: 'unproven'; readonly from: readonly number[] }
   | { readonly kind: 'split'; readonly known: SeenCheckpoint; readonly detail: string };
 
@@ -80,7 +82,10 @@ function contradiction(a: Checkpoint, b: Checkpoint): string | null {
   return `it had ${longer.size} entries at ${longer.at} and ${shorter.size} at ${shorter.at}: it was truncated`;
 }
 
-/** A Merkle root over the latest checkpoint of each log, sorted by origin, so that one hash commits to all logs of a fleet. */
+/**
+ * A Merkle root over the latest checkpoint of each log, sorted by the log's name (`origin`), so that one hash commits to all logs
+ * of a fleet.
+ */
 export function fleetRoot(checkpoints: readonly Checkpoint[], hash: Hash): { readonly size: number; readonly root: Uint8Array } {
   const range = new MerkleRange(hash);
   for (const seen of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))

@@ -26,6 +26,7 @@ export interface BreakerRules {
   readonly volumeMin: number;
   /** Opens at this many consecutive failures. Null disables the rule. */
   readonly consecutiveMax: number | null;
+  /** How long the breaker stays open at first. The time doubles after each failed probe, up to `openMsMax`. */
   readonly openMs: number;
   readonly openMsMax: number;
   /** The number of probe calls admitted while half-open. All must succeed for the breaker to close. */

@@ -13,7 +13,7 @@ import { hashKey } from './key-table.ts';
 const MILLION = 1_000_000;
 const HALF_LN_2PI = 0.9189385332046727;
 
-/** `bad` failures among `of` observations. */
+/** The number of observations (`of`), and how many of them were failures (`bad`). */
 export interface FailureCount {
   readonly of: number;
   readonly bad: number;
@@ -40,7 +40,11 @@ export interface CanaryRules {
  */
 export type CanaryVerdict = 'worse' | 'harmless' | 'open';
 
-/** Judges one kind of failure. `share` is the percentage of traffic that the canary would get in the next step. */
+/**
+ * Compares the two versions on one kind of failure. `share` is the percentage of traffic that the canary would get in the next
+ * step. The canary is `worse` if even its lowest plausible rate exceeds the current version's highest. It is `harmless` if its
+ * worst-case excess rate, weighted by `share`, is within `costMax`.
+ */
 export function judgeCanary(
   { now, next, allowed }: CanaryComparison,
   share: number,
@@ -69,7 +73,10 @@ export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly 
   };
 }
 
-/** Binary search from `out`, which satisfies the predicate, towards `within`. Returns the last integer that satisfies it. */
+/**
+ * Binary search between a value that satisfies the predicate and one that does not. Returns the last integer, going from the
+ * first towards the second, that satisfies it.
+ */
 function lastSatisfying(out: number, within: number, predicate: (value: number) => boolean): number {
   let [yes, no] = [out, within];
   while (Math.abs(no - yes) > 1) {

@@ -100,6 +100,7 @@ export class CapabilityMatcher {
     const best: Candidate[] = []; // sorted, with at most `limit` entries
     let worst: Candidate | null = null; // the last entry once `best` is full; it rules out most candidates
     for (let word = 0; word < this.#words; word++) {
+      // Intersect the bitsets for 32 agents at a time, and then visit each remaining agent, lowest bit first.
       let bits = this.#available[word]!;
       for (let i = 0; i < required.length && bits !== 0; i++) bits &= required[i]![word]!;
       for (; bits !== 0; bits &= bits - 1) {
@@ -122,7 +123,7 @@ export class CapabilityMatcher {
 
   /**
    * For each required term, counts the agents that satisfy it (`have`) and those that also satisfy all earlier terms
-   * (`leftWithAllBefore`). The first zero in the latter shows which combination no agent has.
+   * (`leftWithAllBefore`). The first row whose `leftWithAllBefore` is 0 shows which combination no agent has.
    */
   explainNoMatch(query: MatchQuery): NoMatch {
     const left = new Int32Array(this.#words).fill(-1);

@@ -25,6 +25,8 @@ export interface Coverage {
 export function coverageShares({ players, items, player, item, weight }: Coverage): Float64Array {
   const pairs = player.length;
   assert(item.length === pairs, `${pairs} players for ${item.length} items: a pair has both`);
+  // Group the pairs by item with a counting sort. The players of item i end up in `covering`, from `start[i]` to before
+  // `start[i + 1]`.
   const start = new Int32Array(items + 1);
   for (let k = 0; k < pairs; k++) {
     const i = item[k]!;
@@ -85,7 +87,8 @@ export function shapleyValues(players: number, worth: Worth, random: Random): Fl
 }
 
 function exactValues(players: number, worth: Worth): Float64Array {
-  // `weights[size]` is the probability that exactly the other members of a coalition of that size arrive before a given member.
+  // `weights[size]` is the Shapley weight of a coalition of that size: the probability that, in a random order of arrival, a
+  // given member is preceded by exactly the coalition's other members.
   const weights = [0, 1 / players];
   for (let size = 1; size < players; size++) weights.push((weights[size]! * size) / (players - size));
   const [values, worths, isMember] = [new Float64Array(players), new Float64Array(1 << players), new Uint8Array(players)];

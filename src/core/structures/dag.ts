@@ -105,8 +105,8 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
 }
 
 /**
- * Finds cycles after Kahn's algorithm has stalled. Every unordered node has an unordered predecessor, so walking backwards from
- * one must reach a cycle.
+ * Finds cycles after Kahn's algorithm has stalled. A node that it could not order still has `waiting[node] > 0`, so one of its
+ * predecessors is unordered too. Walking backwards through such predecessors must therefore reach a cycle.
  */
 function findCycles(size: number, waiting: Int32Array, start: Int32Array, predecessor: Int32Array): number[][] {
   const cycles: number[][] = [];
@@ -136,6 +136,7 @@ export interface Node {
   readonly needs: readonly string[];
 }
 
+/** `at` is the index of the node with the problem. For a duplicate, `first` is the index of the earlier node with that id. */
 export type NameProblem =
   | { readonly kind: 'duplicate'; readonly at: number; readonly id: string; readonly first: number }
   | { readonly kind: 'unknown'; readonly at: number; readonly id: string; readonly need: string }

@@ -22,6 +22,7 @@ export type Glob =
 const PATTERN_MAX = 1024; // longer than any realistic path
 const ALTERNATIVES_MAX = 64; // each {a,b} doubles the count, so this allows six pairs
 
+/** `any` is `?`, and `star` is `*`. `segments` is a `**` segment that is followed by a slash, and `rest` is a final `**`. */
 type Token =
   | { readonly kind: 'character'; readonly code: number }
   | { readonly kind: 'any' | 'star' | 'segments' | 'rest' }
@@ -38,6 +39,7 @@ class InvalidPatternError extends Error {}
 export function compileGlob(pattern: string): Glob {
   try {
     const automata = parsePattern(pattern);
+    // A plain path compiles to two automata: one for the path itself, and one for everything below it.
     const literal = automata.length === 2 && automata[0]!.every((token) => token.kind === 'character');
     return { ok: true, pattern, literal, matches: (path) => automata.some((tokens) => matches(tokens, path.normalize('NFC'))) };
   } catch (error) {
@@ -46,6 +48,7 @@ export function compileGlob(pattern: string): Glob {
   }
 }
 
+/** Validates and normalizes a pattern. Returns one token list for each alternative that it stands for. */
 function parsePattern(pattern: string): Token[][] {
   if (pattern.length > PATTERN_MAX) throw new InvalidPatternError(`is longer than ${PATTERN_MAX} characters`);
   let text = pattern

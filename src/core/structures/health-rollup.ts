@@ -38,8 +38,8 @@ export class HealthRollup {
   readonly #leaves: Int32Array; // the number of agents in the subtree, by node and state
 
   /**
-   * `parent[node]` must be greater than `node`, or -1 for the root. Leaves are agents, and all are absent at first. `rules[h]`
-   * applies to the nodes at height h + 1.
+   * The nodes are numbered from 0. `parent[node]` must be greater than `node`, or -1 for the root. Leaves are agents, and all are
+   * absent at first. `rules[0]` applies to the parents of leaves, `rules[1]` to the level above them, and so on.
    */
   constructor(parent: ArrayLike<number>, rules: readonly RollupRule[]) {
     const size = parent.length;
@@ -106,6 +106,7 @@ export class HealthRollup {
     return changes;
   }
 
+  /** Computes a node's state as the configured quantile of its children's states. */
   #rolledUp(node: number): number {
     const at = node * STATES;
     let present = 0;

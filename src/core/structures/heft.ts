@@ -122,8 +122,9 @@ class Placement {
   place(i: number): void {
     const { dag, processors, cost } = this.#problem;
     const local = this.#local.fill(0);
-    // Track the latest arrival of an input (`remote`, sent by `remoteFrom`) and the latest from any other processor
-    // (`remoteElse`). These two give the arrival time of remote inputs for every candidate processor.
+    // An input from another processor arrives after its transfer time. `remote` is the latest such arrival, and `remoteFrom` is
+    // the processor that sends it. `remoteElse` is the latest arrival from any other processor. On `remoteFrom` the task must
+    // wait for `remoteElse`, and on every other processor for `remote`.
     let remote = 0;
     let remoteFrom = -1;
     let remoteElse = 0;
@@ -185,6 +186,7 @@ class Placement {
     return low;
   }
 
+  /** Removes the interval from `start` to `finish` from an idle gap, which is split, shortened or deleted. */
   #occupyGap(p: number, gap: number, start: number, finish: number): void {
     const starts = this.#gapStart[p]!;
     const ends = this.#gapEnd[p]!;

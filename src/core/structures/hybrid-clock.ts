@@ -2,11 +2,11 @@
  * A hybrid logical clock (Kulkarni et al., Logical Physical Clocks, 2014), whose timestamps respect causality and stay close to
  * wall-clock time. The caller passes in the time.
  *
- * The caller defers a timestamp from too far in the future until real time catches up. Rejecting it instead would depend on the
- * local clock, and replicas could diverge permanently. Timestamps in the past are always accepted.
+ * If a remote timestamp is too far in the future, the caller postpones its operation until real time catches up. Rejecting the
+ * operation would depend on the local clock, so replicas could diverge permanently. Timestamps in the past are always accepted.
  *
- * After a restart, the caller replays the stored timestamps through `receive`. An unstored timestamp was never published, so
- * reusing it is safe.
+ * After a restart, the caller replays the stored timestamps through `receive`. A timestamp that was not stored was never
+ * published either, so reusing it is safe.
  */
 import { assert } from '../kernel/index.ts';
 

@@ -126,8 +126,8 @@ export function hashKey([k0, k1]: KeySecret, text: string, out: Int32Array): voi
   let v2 = k0 ^ 0x6c796765;
   let v3 = k1 ^ 0x74656462;
   const pairs = text.length >> 1;
-  // Each round of the loop absorbs two code units. The next absorbs any odd code unit with the length, and the last two produce
-  // the output words with four SipRounds each.
+  // Each iteration of the loop absorbs two code units. After those, one iteration absorbs any odd code unit together with the
+  // length, and the last two produce the output words with four SipRounds each.
   for (let i = 0; i <= pairs + 2; i++) {
     let word = 0;
     let rounds = 2;

@@ -91,6 +91,7 @@ function countCrossings(dag: Dag, members: readonly number[][], row: Int32Array)
         if (dag.depth[j] === at + 1) ends.push(row[j]!);
       }
       for (const end of ends) {
+        // An edge crosses every earlier edge that ends in a higher-numbered row. The tree counts the earlier edges that do not.
         let notBelow = 0;
         for (let i = end + 1; i > 0; i -= i & -i) notBelow += tree[i]!;
         total += seen - notBelow;

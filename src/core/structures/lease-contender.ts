@@ -29,7 +29,7 @@ export class LeaseContender {
   readonly #graceMs: number;
   #seen: SharedLease | null = null;
   #seenAt = 0;
-  #heldUntil = 0; // on the local clock; meaningful only while #seen names this host
+  #heldUntil = 0; // When this host's lease ends, on the local clock. Meaningful only while `#seen` names this host.
   #pendingWrite: { readonly record: SharedLease; readonly at: number } | null = null;
 
   constructor(hostId: string, ttlMs: number, graceMs: number) {
@@ -60,6 +60,7 @@ export class LeaseContender {
       if (now < renewAt) return { do: 'wait', ms: renewAt - now };
       return this.#requestWrite({ holder: this.#hostId, token, beat: beat + 1, ttlMs: this.#ttlMs }, now);
     }
+    // A lease that is free or reserved for this host can be acquired at once. Another host's lease must first expire.
     const freeAt = holder === null || holder === this.#hostId ? now : this.#seenAt + ttlMs + this.#graceMs;
     if (now < freeAt) return { do: 'wait', ms: freeAt - now };
     return this.#requestWrite({ holder: this.#hostId, token: token + 1, beat: 0, ttlMs: this.#ttlMs }, now);

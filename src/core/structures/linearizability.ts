@@ -115,8 +115,9 @@ export function checkLinearizability<State, Input, Output>(
 }
 
 /**
- * Shrinks a violation to the shortest non-linearizable prefix. It checks ever longer prefixes, starting at the return before the
- * one that blocked the full search.
+ * Shrinks a violation to the shortest non-linearizable prefix of the history. The full search got stuck at some operation's
+ * return. This function first checks the prefix that ends at the return before that one, and then extends the prefix by one
+ * return at a time until it fails.
  */
 function shortestViolation<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
@@ -135,7 +136,7 @@ function shortestViolation<State, Input, Output>(
     if (found === 'violation') last = prefixSearch;
     if (found !== 'ok') break;
   }
-  const prefix = last.operations; // `explained` covers a prefix of these, so operation indexes agree
+  const prefix = last.operations; // The operations of `explained` are a prefix of these, so both searches use the same indexes.
   const blocked = last.blocked();
   const taken = new Set(explained.taken());
   const open = prefix.filter((each, operation) => each !== blocked && !taken.has(operation));
@@ -146,7 +147,8 @@ const NONE = -1;
 
 /**
  * A resumable search of one partition. Its *entries* are the calls and returns in time order, in a doubly linked list. *Taking*
- * an operation linearizes it and unlinks its entries.
+ * an operation appends it to the sequential order and unlinks its entries. A *configuration* is the set of taken operations
+ * together with the model's state.
  */
 class Search<State, Input, Output> {
   /** Sorted by call time. */
@@ -170,7 +172,9 @@ class Search<State, Input, Output> {
   readonly #seen = new WordTable(false);
   readonly #taken: number[] = [];
   readonly #stateBefore: number[] = [];
+  /** For each taken operation, whether it is a read that was taken eagerly. Such a read is not a choice point. */
   readonly #forced: boolean[] = [];
+  /** The number of operations that have returned but are not taken yet. The search succeeds at 0. */
   #remaining = 0;
   #state: number;
   #lowSum = 0;
@@ -267,6 +271,7 @@ class Search<State, Input, Output> {
     return called.map((operation, i) => (this.#returnEntry[i]! > end ? { ...operation, returned: null } : operation));
   }
 
+  /** Takes every read that may come next and whose output matches the current state. */
   #takeReads(): void {
     let entry = this.#next[0]!;
     while (entry !== NONE) {
@@ -326,6 +331,7 @@ class Search<State, Input, Output> {
     if (next !== NONE) this.#previous[next] = entry;
   }
 
+  /** Applies an operation to the current state. Returns the id of the new state, or NONE if its output is impossible. */
   #step(operation: number): number {
     this.steps += 1;
     const known = this.#stepCache.get(this.#state, operation);

@@ -74,7 +74,8 @@ export class MerkleRange {
 
   /**
    * Appends many concatenated leaf hashes of `width` bytes each. It works level by level so that each level is hashed in one
-   * batch. Returns the concatenation of the nodes that `append` would have returned.
+   * batch. At each level, a first node without a left sibling is paired with the existing peak, and a last node without a right
+   * sibling becomes a new peak. Returns the concatenation of the nodes that `append` would have returned.
    */
   appendAll(leaves: Uint8Array, width: number, hashEach: MerkleHashEach): Uint8Array {
     const before = this.#size;
@@ -177,7 +178,7 @@ export function consistencyPath(before: number, size: number, read: ReadMerkleNo
       from = middle;
     }
   }
-  // Otherwise this node is the earlier root, which the verifier already has.
+  // If `from` is 0, this node is the root of the earlier log, which the verifier already has, so it is left out.
   if (from > 0) path.push(foldPeaks(readPeaks(from, to, read), hash));
   return path.toReversed();
 }
@@ -212,6 +213,7 @@ export function checkInclusion({ index, size, leaf, root, path }: Inclusion, has
   return equalBytes(node, root) ? VALID : invalid('the proof leads to a different root');
 }
 
+/** The size (`before`) and root of the earlier log, those of the later log, and the proof (`path`). */
 export interface Consistency {
   readonly before: number;
   readonly rootBefore: Uint8Array;
@@ -238,7 +240,8 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
   let at = before - 1;
   let last = size - 1;
   while (at % 2 === 1) [at, last] = [half(at), half(last)];
-  const start = at === 0 ? rootBefore : path[0]; // if its size is a power of two, the earlier root is a node of the later log
+  // If the earlier size is a power of two, the earlier root is itself a node of the later log.
+  const start = at === 0 ? rootBefore : path[0];
   if (start === undefined) return invalid('the proof is empty');
   let nodeBefore = start;
   let node = start;

@@ -10,11 +10,14 @@ import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 import type { UserMethods } from './users/types.ts';
 
-/** What `open.ts` passes to a backend. `how` holds the caller's options, and `how.home` is the state directory. */
+/**
+ * What `open.ts` passes to a backend. `how` holds the caller's options, and `how.home` is the state directory. `stopping` is
+ * aborted when the fleet shuts down.
+ */
 export interface BackendContext {
   readonly definition: FleetDefinition;
   readonly how: OpenFleetOptions & { readonly home: string };
-  /** `onEvent`, guarded so that it does not throw. */
+  /** The caller's `onEvent` callback, wrapped so that it does not throw. */
   readonly report: ((event: FleetEvent) => void) | undefined;
   readonly telemetry: Metrics;
   readonly stopping: AbortController;
@@ -29,6 +32,7 @@ export interface FleetBackend {
   close(): Promise<void>;
 }
 
+/** A running backend. `log` holds the fleet's output messages for subscribers, and `flags` stores its feature flags. */
 export interface StartedFleet {
   readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close'> &
     Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | keyof UserMethods>;

@@ -40,6 +40,9 @@ export type PlanResult<A = string> =
   | { readonly found: true; readonly actions: readonly A[]; readonly cost: number; readonly expanded: number }
   | { readonly found: false; readonly reason: 'unreachable' | 'limit'; readonly expanded: number };
 
+/**
+ * A reached state. `cost` is the cost so far, `estimate` the heuristic's value, and `order` counts nodes in order of creation.
+ */
 interface Node<S, A> {
   readonly state: S;
   readonly key: string | number;
@@ -98,6 +101,7 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
   return { found: false, reason: 'unreachable', expanded };
 }
 
+/** The constants named `a…` are validation rules for options and arguments. */
 export const aStateLimit: OptionRule = is.integer(1, STATES_MAX);
 export const aCost: OptionRule = is.number(0, MAGNITUDE_MAX);
 const aKey = is.rule('a string or a finite number', (key) => typeof key === 'string' || Number.isFinite(key));
@@ -109,7 +113,7 @@ const aMove = is.shape<Move<unknown, unknown>>({
   cost: aCost,
 });
 
-/** Among equal totals, the node nearer to the goal goes first, and then the newer one. */
+/** Orders nodes by cost plus estimate. On a tie, the node nearer to the goal goes first, and then the newer one. */
 function isBefore<S, A>(a: Node<S, A>, b: Node<S, A>): boolean {
   return (a.cost + a.estimate - (b.cost + b.estimate) || a.estimate - b.estimate || b.order - a.order) < 0;
 }

@@ -1,4 +1,7 @@
-/** What the bandits share: named arms, a state with one entry for each, and the choice of the highest score. */
+/**
+ * Code shared by the multi-armed bandits (`thompson.ts`, `lin-ucb.ts`). An *arm* is one of the named choices, and a bandit's
+ * state has one entry for each arm.
+ */
 import { getField, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { distinctNames } from './numbers.ts';
 

@@ -1,4 +1,10 @@
-/** The landmark-cut heuristic (Helmert and Domshlak, 2009): a lower bound on the cost of a plan, from the problem without deletes. */
+/**
+ * The landmark-cut heuristic for planning (Helmert and Domshlak, 2009): a lower bound on the cost of reaching a goal. It works on
+ * a relaxed problem, in which actions add facts but never remove any.
+ *
+ * A *landmark* is a set of actions of which every plan must use at least one. The heuristic repeatedly finds a landmark, adds the
+ * cost of its cheapest action to the total, and subtracts that cost from all its actions, until the goal is free to reach.
+ */
 import { Heap } from './heap.ts';
 
 /** An action without its delete effects. Facts are numbered from 0, and appear at most once in a list. */
@@ -53,7 +59,10 @@ export class LandmarkCut {
     }
   }
 
-  /** Computes the h-max cost of the goal, and sets each action's supporter (its most expensive precondition). */
+  /**
+   * Computes the h-max cost of the goal, in which reaching a set of facts costs as much as reaching the most expensive one. Also
+   * sets each action's *supporter*, its most expensive precondition.
+   */
   #maxCost(start: readonly number[]): number {
     const reached = new Float64Array(this.#users.length).fill(Infinity);
     const missing = this.#actions.map(({ requires }) => requires.length);
@@ -83,7 +92,7 @@ export class LandmarkCut {
     return zone;
   }
 
-  /** The cut: the actions that enter the goal zone. Every plan contains at least one of them. */
+  /** Finds the next landmark (the *cut*): the actions that lead from the facts reachable outside the goal zone into the zone. */
   #cut(start: readonly number[], zone: ReadonlySet<number>): number[] {
     const cut: number[] = [];
     const before = new Set(start);

@@ -1,6 +1,10 @@
 /**
- * LinUCB with disjoint linear models (Li, Chu, Langford and Schapire, 2010, algorithm 1). Each arm stores the Cholesky factor of its
- * matrix A. Updating the factor by rotations keeps A positive definite, which updating its inverse does not with large features.
+ * LinUCB, a contextual bandit: it chooses among *arms* by learning each arm's reward as a linear function of a feature vector x,
+ * the *context* (Li, Chu, Langford and Schapire, 2010, algorithm 1).
+ *
+ * For each arm, A = ridge · I + Σ x xᵀ and b = Σ reward · x, and the estimated weights are θ = A⁻¹b. The state stores the
+ * Cholesky factor L of A. Updating L by rotations keeps A positive definite, whereas updating the inverse of A does not when
+ * features are large.
  */
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { banditStateRule, type Choice, chooseBestArm, armEntry, someArms } from './arms.ts';
@@ -82,6 +86,7 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
   });
 }
 
+/** The validation rule for one arm's stored model. */
 function aModel(features: number): OptionRule {
   const isRow = (row: unknown, i: number): boolean =>
     Array.isArray(row) && row.length === i + 1 && row.every((one) => Number.isFinite(one)) && (row[i] as number) > 0;
@@ -98,6 +103,7 @@ function upperBound({ factor, b }: Model, context: readonly number[], alpha: num
   return dot(solve(factor, b), x) + alpha * Math.sqrt(dot(x, x));
 }
 
+/** Solves L y = `right` for y by forward substitution. */
 function solve(factor: Model['factor'], right: readonly number[]): number[] {
   const solution: number[] = [];
   for (const [i, row] of factor.entries()) solution.push((right[i]! - dot(solution, row)) / row[i]!);

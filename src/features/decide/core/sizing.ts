@@ -1,4 +1,8 @@
-/** Position sizing by the fractional Kelly criterion (Thorp, 2006). The bound is applied last and reads nothing that was learned. */
+/**
+ * Position sizing by the fractional Kelly criterion (Thorp, 2006): how much capital to commit, given the mean and variance of
+ * past returns. The result is clamped to the *bound*, the range from `min` to `max`. Clamping is the last step and does not
+ * depend on anything that was learned.
+ */
 import { checkArgument, checkOptions, InvalidOptionError, is, naturalExp } from '../../../core/kernel/index.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
 import { aValue, MAGNITUDE_MAX } from './numbers.ts';
@@ -11,9 +15,9 @@ export interface SizerOptions {
   readonly max: number;
   /** The share of the full Kelly size, from 0 to 1. Default: 0.5. */
   readonly fraction?: number;
-  /** The wanted size is 0 until this many returns were learned. At least 2. Default: 20. */
+  /** The size before clamping is 0 until this many returns have been learned. At least 2. Default: 20. */
   readonly minSamples?: number;
-  /** A return counts half after this many later ones. At least 1. Default: nothing is forgotten. */
+  /** The weight of a return halves after this many later returns. At least 1. Default: nothing is forgotten. */
   readonly halfLife?: number;
 }
 
@@ -95,7 +99,7 @@ function kellyFraction({ mean, squares, weight }: Moments): number {
   return mean / (squares / weight);
 }
 
-/** Makes a size finite. Returns with zero variance give an infinite Kelly fraction, or NaN if their mean is 0. */
+/** Makes a size finite. If the learned returns have zero variance, the Kelly fraction is infinite, or NaN if their mean is 0. */
 function finite(size: number): number {
   return Number.isNaN(size) ? 0 : Math.min(Number.MAX_VALUE, Math.max(-Number.MAX_VALUE, size)) + 0;
 }

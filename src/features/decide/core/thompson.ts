@@ -1,4 +1,9 @@
-/** Thompson sampling: Beta posteriors for rewards from 0 to 1, and Student's t posteriors for normal rewards of unknown variance. */
+/**
+ * Thompson sampling, a multi-armed bandit. It draws one sample from the posterior of each *arm* (choice), and picks the arm with
+ * the highest sample. Rewards from 0 to 1 use Beta posteriors, and normal rewards of unknown variance use Student's t posteriors.
+ *
+ * Each arm's state is a `Moments`: the `count` and `mean` of its rewards, and the sum of their squared deviations (`squares`).
+ */
 import { checkArgument, checkOptions, is, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { banditStateRule, type Choice, chooseBestArm, armEntry, someArms } from './arms.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
@@ -78,8 +83,9 @@ function bernoulliScores(arms: readonly Moments[], random: Random): number[] {
 }
 
 /**
- * Samples a mean for each arm. The variance of all rewards counts as one more observation of each arm, so an arm whose first
- * rewards were equal is still explored.
+ * Samples a plausible mean reward for each arm. An arm with too few rewards gets the highest score, so that it is tried first.
+ * The variance of all rewards counts as one more observation of each arm, so an arm whose first rewards were equal is still
+ * explored.
  */
 function gaussianScores(arms: readonly Moments[], random: Random): number[] {
   if (arms.some(({ count }) => count < GAUSSIAN_SAMPLES_MIN))

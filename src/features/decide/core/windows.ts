@@ -38,7 +38,10 @@ export interface SequenceRule<E> {
   readonly cooldownMs?: number;
 }
 
-/** The JSON state of window rules. By rule: pairs of a time and a value, the newest time, and when it last fired. */
+/**
+ * The JSON state of window rules, keyed by rule name. `events` holds pairs of a time and a value, `now` is the newest time seen,
+ * and `firedAt` is when the rule last fired. If a rule changes so that its `kind` differs, its window starts empty.
+ */
 export type WindowState = Readonly<
   Record<
     string,
@@ -71,6 +74,7 @@ export interface WindowRules<E, N extends string = string> {
 
 type Window = WindowState[string];
 type Events = Window['events'];
+/** A rule's updated events and value. `holds` is true if its condition is met, regardless of the cooldown. */
 type Outcome = { readonly events: Events; readonly value: number | null; readonly holds: boolean };
 
 /**
@@ -141,8 +145,8 @@ function slide<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E
 }
 
 /**
- * Advances a sequence rule by one event. A partial match is a pair of its start time and its number of matched steps. Of matches
- * with equally many steps only the latest is kept, since it expires last.
+ * Advances a sequence rule by one event. For such a rule, the stored pairs are partial matches: a start time and the number of
+ * steps matched. If two matches have equally many steps, only the one that started later is kept, since it expires last.
  */
 function advance<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): Outcome {
   const starts = new Map(partial.map(([start, steps]) => [steps!, start!]));
@@ -157,6 +161,7 @@ function advance<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: numb
   };
 }
 
+/** Validation rules follow. A drawdown divides by the highest value, so its values must be positive. */
 const aLevel = is.number(1e-50, 1e50);
 const aSpan = is.rule('a positive number of milliseconds', (value) => Number.isFinite(value) && (value as number) > 0);
 const aSequenceRule = is.shape<SequenceRule<unknown>>({

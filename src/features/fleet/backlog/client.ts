@@ -20,10 +20,14 @@ export interface ClientReceipt<R = unknown> extends Receipt<R> {
 }
 
 export interface QueueingConnection {
-  /** A connection that waits for the fleet. Only the name in its `fleet` summary is filled in, as the fleet may be down. */
+  /**
+   * A connection whose requests wait for the fleet to come up. Its `fleet` summary has only the name filled in, because the fleet
+   * may be down.
+   */
   readonly connection: FleetConnection;
   /**
-   * `field` is the value of the contract's idempotency field, if it has one. Without `mayQueue`, the send waits for the fleet.
+   * Sends a message. `field` is the value of the contract's idempotency field, if it has one. If the fleet is down, the message
+   * is queued when `mayQueue` is true, and otherwise the send waits for the fleet.
    */
   send(request: SendRequest, how: { readonly field?: unknown; readonly mayQueue: boolean }): Promise<ClientReceipt>;
   close(): Promise<void>;
@@ -38,10 +42,13 @@ type FleetAddress = Omit<ConnectClusterOptions, 'store'> & {
 /** Creates a connection whose sends fall back to the backlog. It does no I/O before the first request. */
 export async function connectQueueing(address: FleetAddress, reconnectMs: number): Promise<QueueingConnection> {
   const { store, fleet, home } = address;
+  // With a `store` URL, requests go to any node of that cluster. Otherwise they go to the fleet that runs in the state directory.
   const nodes = store === undefined ? null : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...address, store });
   const exchange = nodes === null ? exchangeInHome(home, fleet) : nodes.exchange.bind(nodes);
   const summary = { name: fleet, pid: 0, accepts: [], outputs: [] };
   const noRetryConnection = new FleetConnection(summary, exchange, 0);
+  // Adds a message to the backlog, which is in the database for a cluster and in a local file for an embedded fleet. `readRecord`
+  // finds the cluster's address if one of its nodes has run in this state directory.
   const add = async (message: QueuedMessage): Promise<boolean> => {
     if (nodes !== null) return nodes.queue(message);
     const record = readRecord(home, fleet);
@@ -63,6 +70,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
       const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
       const message = delayMs ? { ...rest, at: now + delayMs } : rest;
       const { type, data, key: _key, ...options } = message;
+      // Validate here, because a fleet that is down cannot reject the message.
       acceptSendOptions(options, false);
       acceptPayload(data, type);
       try {
@@ -70,6 +78,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
       } catch (error) {
         if (!(error instanceof ClosedError)) throw error;
       }
+      // Add messages one at a time, to keep their order.
       const added = adding.then(() => add(message));
       adding = added.catch(() => {});
       const id = message.id as Receipt['id'];
@@ -81,7 +90,8 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
 
 /**
  * Gives the request a client-chosen id, derived from its idempotency key if it has one. The id stays the same when the send is
- * repeated, so the fleet recognises a message whose acknowledgement was lost.
+ * repeated, so the fleet recognises a message whose acknowledgement was lost. `afterBacklog` makes the fleet accept all queued
+ * messages before this one.
  */
 function withChosenId(request: SendRequest, field: unknown): SendRequest & { readonly id: string } {
   const { type, id, key = field === undefined ? undefined : `${type}/${JSON.stringify(field)}` } = request;

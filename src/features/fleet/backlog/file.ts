@@ -10,6 +10,7 @@ export function fileBacklog(home: string, fleet: string): Backlog {
   // A backup copies files in name order. This name sorts before the store's, so a message that moves from the backlog to the
   // store during a backup is in at least one of the copies.
   const path = join(partitionDirectory(home, fleet, 0), 'backlog.db');
+  // Rows are encrypted (`seal`) and decrypted (`open`) only if the fleet has a data key.
   const seal = async (json: string): Promise<string> => loadDataKey(dirname(path))?.sealText(json) ?? json;
   const open = async (stored: string): Promise<string> => loadDataKey(dirname(path))?.openText(stored) ?? stored;
   const query = async <Row>(text: string, values: readonly (string | number)[]): Promise<Row[]> =>

@@ -1,6 +1,9 @@
 /**
- * Moves the backlog (messages sent while the fleet was down) into the running fleet, in order. Each message has a client-chosen
- * id, so submitting one twice is harmless. A message that the fleet rejects is "set aside": its row stays, with the error.
+ * Moves the backlog (messages sent while the fleet was down) into the running fleet, in order. A message is *taken* once the
+ * fleet has accepted it. Each message has a client-chosen id, so submitting one twice is harmless.
+ *
+ * A message that the fleet rejects is *set aside*: its row stays in the backlog, with the error. Either the fleet refused it, or
+ * it is a *conflict*, which means that another message has the same id or idempotency key but different data.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
@@ -18,7 +21,10 @@ export interface IntakeOptions {
   readonly send: (message: QueuedMessage) => Promise<Receipt>;
   readonly warn: (detail: string) => void;
   readonly stopping: AbortSignal;
-  /** Whether this process polls the backlog. Any process may still submit the backlog when a caller asks for a queued message. */
+  /**
+   * Whether this process is the one that polls the backlog. Any other process submits the backlog only when a caller asks about a
+   * queued message.
+   */
   readonly isResponsible: () => boolean;
 }
 
@@ -29,7 +35,10 @@ export class Intake {
   #nextPass: Promise<void> | null = null;
   #progress = Promise.withResolvers<void>();
   #reported: string | null = null;
-  /** Positions in the current batch that the fleet has accepted. Their rows stay until the whole batch has been submitted. */
+  /**
+   * The row positions of the messages in the current batch that the fleet has accepted. Their rows are removed only after the
+   * whole batch has been submitted.
+   */
   readonly #taken = new Set<number>();
 
   constructor(options: IntakeOptions) {
@@ -48,7 +57,10 @@ export class Intake {
     if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);
   }
 
-  /** Resolves when every message that was queued before the call has been accepted or set aside. */
+  /**
+   * Resolves when every message that was queued before the call has been accepted or set aside. A pass that is already running
+   * may miss such a message, so all callers share one further pass that starts after it.
+   */
   takeAll(): Promise<void> {
     const begin = (): Promise<void> => {
       this.#nextPass = null;
@@ -82,6 +94,7 @@ export class Intake {
     this.#reported = detail;
   }
 
+  /** Submits batches until no message is pending. A temporary error ends the pass, and the remaining rows stay pending. */
   async #takeBatches(): Promise<void> {
     const { backlog } = this.#options;
     for (let rows = await backlog.next(); rows.length > 0; rows = await backlog.next()) {
@@ -116,6 +129,7 @@ export class Intake {
     this.#progress = Promise.withResolvers();
   }
 
+  /** Sets a message aside if its submission was refused or conflicted. Rethrows a temporary error. */
   async #settle(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {
     if (outcome.status === 'fulfilled' && outcome.value.conflict !== true) return;
     if (outcome.status === 'rejected' && isTemporary(outcome.reason)) throw outcome.reason;

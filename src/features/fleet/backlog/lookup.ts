@@ -1,6 +1,9 @@
 /**
  * Wraps the methods that address a message by id (`result`, `signal`, `cancel`, ...) so that they also find a message that is
  * still in the backlog, the durable queue for messages sent while the fleet was down.
+ *
+ * `Intake` moves messages from the backlog into the fleet. Its `waitUntilTaken` resolves with null once the fleet has accepted a
+ * message, or with the message's row if the fleet rejected it.
  */
 import type { Flow, OnBehalf, ResultOptions } from '../../flow/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
@@ -21,7 +24,10 @@ export interface MessageLookupMethods extends Pick<Flow, 'result' | 'settled'> {
 
 export type BacklogAwareMethods = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
 
-/** Returns the wrapped methods. `taken` gives access to the messages that the fleet has already accepted. */
+/**
+ * Returns the wrapped methods, and a `MessageAccess` that includes the backlog. A `MessageAccess` is the read interface behind
+ * `describe` and `stream`, and `taken` is the one for messages that the fleet has already accepted.
+ */
 export function includingBacklog(
   flow: MessageLookupMethods,
   taken: MessageAccess,
@@ -35,16 +41,18 @@ export function includingBacklog(
       const parts = await taken.parts(id);
       if (parts.length > 0 || !backlog.exists) return parts;
       const row = await backlog.find(id);
-      return row === null ? taken.parts(id) : backlogMessageParts(row, definition); // the fleet may have accepted it between the two lookups
+      // The fleet may have accepted the message between the two lookups.
+      return row === null ? taken.parts(id) : backlogMessageParts(row, definition);
     },
+    // A queued message has no stream yet. Return an empty page once it has left the queue, or null if the reader stops first.
     read: (cursor, stop) =>
       cursor.partition === BACKLOG_PARTITION
         ? Promise.race([intake.waitUntilTaken(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
         : taken.read(cursor, stop),
   };
 
-  // The backlog is checked before a signal is sent, because a "not found" answer would be stored under the signal's idempotency
-  // key. Lookups of one id are chained, so that signals keep their order.
+  // A signal or cancellation first waits until its message has left the backlog. Otherwise the fleet would answer "not found",
+  // and store that answer under the signal's idempotency key. The waits for one id are chained, so that signals keep their order.
   const lookups = new Map<string, Promise<BacklogRow | null>>();
   const onceTaken = (id: string, use: (rejectedRow: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
     if (typeof id !== 'string' || !backlog.exists) return use(null);
@@ -58,6 +66,7 @@ export function includingBacklog(
     if (rejectedRow !== null) throw await setAsideError(rejectedRow);
     return flow.result(id, signal === undefined ? {} : { signal });
   };
+  // Only `describe` and `stream` are used from these methods, so the key that signs approvals is never needed.
   const found = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
   const methods: Record<keyof BacklogAwareMethods, unknown> = {
     describe: (id: string) => found.describe(id),
@@ -79,6 +88,10 @@ export function includingBacklog(
   return { methods: methods as BacklogAwareMethods, access };
 }
 
+/**
+ * Describes a backlog row as the fleet would describe a message: with one *part* for each agent that handles its contract
+ * (`plan.takes`).
+ */
 async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
   const { id, type, attributes } = await row.message();
   const has = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>

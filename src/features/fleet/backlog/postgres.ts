@@ -42,8 +42,9 @@ export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSig
 }
 
 /**
- * Adds a message, like `Backlog.add`. Throws if any region has its own database: the client does not know which agent receives
- * the message, so it might put a region's data into the main database.
+ * Adds a message, like `Backlog.add`. Throws if one of the fleet's regions keeps its data in a database of its own (its `id` is
+ * then not null). The client does not know which agent will receive the message, so it might put that region's data into the main
+ * database.
  */
 export async function queueInCluster(link: Link, message: QueuedMessage): Promise<boolean> {
   const region = (await readRegions(link.database, link.fleet.name)).find(({ id }) => id !== null);

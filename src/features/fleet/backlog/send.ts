@@ -1,6 +1,6 @@
 /**
- * The fleet's side of a send from a client with `queueWhenDown`. Such a client chooses the message's id itself, and may give an
- * idempotency key too.
+ * The fleet's side of a send from a client that has the `queueWhenDown` option, and so queues messages while the fleet is down.
+ * Such a client chooses the message's id itself, and may give an idempotency key too.
  */
 import { boundedKey, InvalidOptionError } from '../../../core/kernel/index.ts';
 import { acceptInput, type Input } from '../../flow/client.ts';

@@ -16,7 +16,10 @@ interface ServeOptions extends Omit<IntakeOptions, 'send'> {
 export interface ServedBacklog {
   /** Replacements for the flow's methods that also find messages in the backlog. */
   readonly methods: BacklogAwareMethods;
-  /** The methods that the command server offers to clients in other processes. */
+  /**
+   * The methods that are offered to clients in other processes over the command socket. `access` reads a message's status and
+   * stream. `sendAfterBacklog` submits all queued messages before the new one, which preserves their order.
+   */
   readonly served: BacklogAwareMethods & { readonly access: MessageAccess; readonly sendAfterBacklog: SendWithChosenId };
   /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;

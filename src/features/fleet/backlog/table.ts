@@ -1,4 +1,7 @@
-/** The messages that clients have queued while a fleet was down, as a table in SQLite or PostgreSQL. */
+/**
+ * The *backlog*: the messages that clients have queued while a fleet was down, as a table in SQLite or PostgreSQL. The fleet
+ * removes each row after it has accepted the message. A row's `position` gives the queue order.
+ */
 import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
 import type { SendOptions } from '../../flow/send-options.ts';
 
@@ -14,8 +17,8 @@ export interface QueuedMessage extends Omit<SendOptions, 'delayMs'> {
 }
 
 /**
- * A `refused` message was rejected by the fleet, and is tried again at its next start. A `conflict` has the id or key of another
- * message with different data, and is never retried.
+ * A `pending` message waits for the fleet. A `refused` message was rejected by the fleet, and is tried again at its next start. A
+ * `conflict` has the id or key of another message with different data, and is never retried.
  */
 export type BacklogState = 'pending' | 'refused' | 'conflict';
 
@@ -79,7 +82,8 @@ export class Backlog {
     const first = await (await this.find(message.id))?.message();
     if (first !== undefined) return hasSameContent(first, message);
     const [counted] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
-    // The fleet has just removed the row that blocked the insert.
+    // Nothing was inserted, yet there is no duplicate and the table is not full. So the fleet has just removed the row that
+    // blocked the insert: try again.
     if (Number(counted!.total) < MESSAGES_MAX) return this.add(message);
     throw new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${this.#fleet}: start it with skein up`);
   }
@@ -161,6 +165,10 @@ export class Backlog {
   }
 }
 
+/**
+ * Compares the contract and the data. A full type such as `app.event.order.v1` is reduced to its short name, `order`, since
+ * clients may use either.
+ */
 function hasSameContent(a: QueuedMessage, b: QueuedMessage): boolean {
   const text = ({ type, data }: QueuedMessage): string => canonicalJson([type.split('.')[2] ?? type, data as Json]);
   return text(a) === text(b);

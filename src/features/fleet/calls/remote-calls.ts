@@ -11,9 +11,12 @@ import { type Caller, callerFromContext } from '../memory/context-methods.ts';
 /** How long a shard may take to answer. */
 export const REMOTE_CALL_MS: number = 24 * 3_600_000;
 
-/** The shards outside a fleet. An error is retried with the same key unless it is a `NonRetryableError`. */
+/**
+ * The interface for calling shards outside the fleet. A call that fails is retried with the same idempotency key, unless the
+ * error is a `NonRetryableError`.
+ */
 export interface RemoteCalls {
-  /** `by` is the shard that answered. */
+  /** Sends a request and resolves with the result. `by` is the shard that answered. */
   call(type: string, data: unknown, caller: Caller): Promise<{ readonly result: unknown; readonly by: string }>;
 }
 
@@ -22,6 +25,10 @@ const RemoteCall: Contract<{ caller: string; type: string; data: unknown }> = de
   Type.Object({ caller: Type.String(), type: Type.String(), data: Type.Unknown() }),
 );
 
+/**
+ * Wraps `ctx.call` and `ctx.callAll` so that a contract outside `offered` goes through `skein-call`. `address` identifies the
+ * calling agent.
+ */
 export function callMethods(
   offered: ReadonlySet<string>,
   ctx: AgentContext,
@@ -51,6 +58,7 @@ export function callMethods(
   };
 }
 
+/** Defines the system agent `skein-call`. It records in the ledger which shard answered each call. */
 export function callAgent(remote: RemoteCalls): Agent {
   // Allow many attempts, because each restart of the fleet during a call uses one.
   const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: REMOTE_CALL_MS + 60_000, maxAttempts: 100 } as const;

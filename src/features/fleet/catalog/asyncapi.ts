@@ -3,8 +3,12 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import { type AsyncApi, buildAsyncApi, ContractRegistry, type Contract } from '../../../core/protocol/index.ts';
 import type { FleetDefinition } from '../types.ts';
 
-/** Operations are from the fleet's side: it receives its inputs, offers and actions, and sends its outputs. */
+/**
+ * Builds the document. Its operations are described from the fleet's side. The fleet sends its *outputs*, and receives three
+ * kinds of contract: *inputs*, *offers* (requests that return a result) and *actions* (coordinated actions of the mesh).
+ */
 export function describeFleetApi({ name, agents, inputs, offers, outputs }: FleetDefinition): AsyncApi {
+  // An agent's `plan` lists the contracts that it handles (`takes`) and emits (`says`).
   const registry = new ContractRegistry();
   for (const { plan } of agents) for (const contract of [...plan.takes, ...plan.says]) registry.add(contract);
   const actions = agents.flatMap(({ plan }) => plan.actions ?? []);
@@ -20,7 +24,8 @@ export function describeFleetApi({ name, agents, inputs, offers, outputs }: Flee
     messages: [{ $ref: `#/channels/${type}/messages/${type}` }],
   });
   for (const { type } of registry.list()) {
-    // A fleet's messages are not CloudEvents on a bus: the type is the address, and the data is all that a client sends.
+    // `buildAsyncApi` describes messages as CloudEvents on a bus. A fleet's client sends only the data, addressed by its type, so
+    // drop the headers and the correlation id.
     const { headers: _headers, correlationId: _id, ...message } = messages[type]!;
     messages[type] = message;
     addChannel(type, type);

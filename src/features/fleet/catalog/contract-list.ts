@@ -2,6 +2,9 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { FleetDefinition } from '../types.ts';
 
+/**
+ * The fleet receives an `input`, answers an `offer` with a result, performs an `action` through the mesh, and emits an `output`.
+ */
 export const CONTRACT_ROLES = ['input', 'offer', 'action', 'output'] as const;
 
 export interface ListedContract {

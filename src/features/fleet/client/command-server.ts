@@ -1,4 +1,7 @@
-/** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
+/**
+ * Answers the requests of `connectFleet` and the CLI on a fleet's command socket. A client repeats a request until it gets a
+ * final answer, and the request's `token` identifies the repeats, so that they take effect only once.
+ */
 import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
@@ -20,10 +23,14 @@ import { Jobs } from '../users/jobs.ts';
 import type { ServedUsers } from '../users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
-// A slower request is answered with `pending`, well before the client times out, and the client repeats it.
+// A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
 const ANSWER_MS = 2_000;
 const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page always has at least one
 
+/**
+ * The fleet's methods that clients can call. `access` reads the status and streams of messages. `sendAfterBacklog` first submits
+ * the messages that were queued while the fleet was down. `by` names the person on whose behalf a request is made.
+ */
 interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
@@ -39,6 +46,7 @@ export class CommandServer {
   readonly #log: OutputLog;
   readonly #mesh: MeshService;
   readonly #flags: FlagStore;
+  /** Long operations, such as erasing a user, which continue between the repeats of their request. */
   readonly #jobs = new Jobs();
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that are waiting for room in a queue, by token. A repeated request joins the first instead of queueing behind it. */
@@ -153,6 +161,9 @@ export class CommandServer {
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
+    // Choose the idempotency key. An explicit `key` wins. A message that has an id, or a value in its contract's idempotency
+    // field, needs no other key. Otherwise use the client's `defaultKey` or the token, so that a repeated request is not sent
+    // twice.
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
     const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
     const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };

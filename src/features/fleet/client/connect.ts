@@ -41,7 +41,10 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
   readonly name?: string;
   /** How long to wait for the fleet to start or to come back, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number;
-  /** Connects without a running fleet. While that is down, `send` stores the message for it and resolves with `queued`. Requires `name`. Default: false. */
+  /**
+   * Connects even if the fleet is not running. While the fleet is down, `send` stores the message for it and resolves with
+   * `queued`. Requires `name`. Default: false.
+   */
   readonly queueWhenDown?: boolean;
 }
 
@@ -49,9 +52,12 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
 export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
   /** The fleet's name. */
   readonly name: string;
-  /** The fleet's members: coordinated actions and scatter-gather. */
+  /** Runs coordinated actions and scatter-gather on the fleet's members. */
   readonly mesh: FleetMesh;
-  /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message, with `conflict` if that had different data. */
+  /**
+   * Sends a message and resolves once it is durable. Repeating an idempotency `key` returns the id of the first message, and sets
+   * `conflict` if the first message had different data.
+   */
   send<T, R, I = never>(
     contract: Contract<T, R, I>,
     data: NoInfer<T | I>,
@@ -80,14 +86,16 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
   /** Queue lengths, counts and latencies for each agent. */
   status(): Promise<FlowStatus>;
   /**
-   * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves when `signal` is aborted. If
-   * `subscriber` throws, rejects with its error and leaves the cursor before that output.
+   * Calls `subscriber` for each output of the fleet, in order and at least once. The fleet stores the subscription's position
+   * (its cursor), and delivery continues from there. Resolves when `options.signal` is aborted. If `subscriber` throws, rejects
+   * with its error and leaves the cursor before that output.
    */
   subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
 }
 
 /**
- * Connects to a fleet that `skein up` or another program runs on this machine, as the same user, or with `store` to a cluster.
+ * Connects to a fleet that `skein up` or another program runs on this machine, as the same user. With the `store` option, it
+ * connects to a cluster instead.
  *
  * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`.
  * @example
@@ -125,7 +133,10 @@ export function createMeshClient(connection: FleetConnection): MeshClient {
   return meshFromTransport((request, signal) => connection.request(request, signal), gatherThrough(connection));
 }
 
-/** Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. */
+/**
+ * Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. `queueing` is given for
+ * `queueWhenDown`, and stores a message if the fleet is down and the send's `mayQueue` is true.
+ */
 export function createFleetClient(
   connection: FleetConnection,
   home: string | null = null,

@@ -1,6 +1,9 @@
 /**
  * Sends requests to a fleet in another process. It finds the fleet's command socket in a state directory (`home`), and retries a
  * request while the fleet reloads or restarts.
+ *
+ * A socket is located from a file path. For an embedded fleet that is its store (`embeddedStore`). For a cluster it is the record
+ * that a local node leaves in the state directory (`recordPath`). `FleetSummary.node` is set only for a cluster.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -90,12 +93,13 @@ export class FleetConnection {
         signal,
       );
       if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
-        // The node's database is restarting or failing over.
+        // The node is busy because its database is restarting or failing over. Keep retrying until `reconnectMs` has passed.
         if (Date.now() - lastSeen >= this.#reconnectMs) throw decodeError(answer.error);
       } else if (typeof answer !== 'string') {
         if ('value' in answer) return answer.value as T;
         if ('error' in answer && answer.error.code !== 'closed') throw decodeError(answer.error);
         lastSeen = Date.now();
+        // `pending` means that the fleet is still working on the request, so ask again at once.
         if ('pending' in answer) continue;
       }
       if (Date.now() - lastSeen >= this.#reconnectMs) {

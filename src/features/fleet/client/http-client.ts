@@ -11,13 +11,14 @@ const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
 
 /** A contract's full type, such as `shop.intent.order.v1`, or its short name, `order`. */
 type ContractName<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
+/** Selects from the union `C` the contract with the name or type `N`. */
 type Named<C extends Contract, N> = C extends unknown ? (N extends ContractName<C> ? C : never) : never;
 type Data<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
 type Result<C> = C extends Contract<unknown, infer R> ? R : never;
 
 /** A message or tool call that waits for a person. */
 export interface PendingApproval {
-  /** For `approve` and `reject`. */
+  /** The id to pass to `approve` or `reject`. */
   readonly id: string;
   /** The id of the input message that led to it. */
   readonly correlation: string;
@@ -30,8 +31,9 @@ export interface PendingApproval {
 }
 
 /**
- * The client of a fleet that accepts the contracts `C`. Its methods are those of an open fleet, except that a contract is given by
- * its name or type, and that a signal carries only JSON. It repeats requests safely, and needs no closing.
+ * The client of a fleet that accepts the contracts `C`. Its methods are those of a fleet in the same process, with two
+ * differences: a contract is given by its name or type, and a signal carries only JSON. It retries requests without duplicating
+ * their effects, and needs no closing.
  */
 export interface HttpClient<C extends Contract = Contract> extends Pick<MessageMethods, 'describe' | 'find' | 'stream'> {
   /**
@@ -91,6 +93,8 @@ export function createClient(options: ClientOptions): HttpClient {
   const { fleet } = options;
   const base = `/fleets/${segment(fleet)}`;
   const messagePath = (id: string, rest = ''): string => `${base}/messages/${segment(id)}${rest}`;
+  // Makes a call about a message. Resolves with false if the server answers `not-open`, which means that the message has ended or
+  // is unknown.
   const ifOpen = (call: Call): Promise<boolean> =>
     http.json(call).then(
       () => true,
@@ -113,6 +117,7 @@ export function createClient(options: ClientOptions): HttpClient {
       const { key, traceparent, tracestate, at: time, ...others } = typeof how === 'string' ? ({ key: how } as SendOptions) : how;
       // Unknown options are passed on, and the server rejects them.
       const rest = copyJson({ ...others, at: time === undefined ? time : Number(time) }, 'the options of send') as object;
+      // The server uses `defaultKey` if the message has no other idempotency key, so that a retried request is not sent twice.
       const body = { ...rest, contract, data: copyJson(data, contract), defaultKey: randomKey() };
       const { id } = await http.json<Outcome>({
         path: `${base}/messages`,

@@ -42,6 +42,7 @@ export interface Call {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The body of an error response from the HTTP API. */
 interface Problem {
   readonly status: number;
   readonly code: string;
