@@ -68,11 +68,11 @@ export interface Envelope<T = unknown> {
   /** The host where the sender expects the audience to be; null if the audience is itself an address. */
   readonly place: Place | null;
   readonly routing: Routing;
-  /** The id of the sender's signing key, or empty. */
+  /** The id of the key with which the author signed this message, or empty. */
   readonly keyId: string;
   readonly session: string;
   readonly sequence: number;
-  /** The latest halt epoch that the sender knew, or 0. */
+  /** A halt epoch that the sender may attach. Hosts send 0, which means none. */
   readonly haltEpoch: number;
   /** Policy decision ids, each with the hash of the policy that made it. */
   readonly approvals: readonly string[];

@@ -81,6 +81,8 @@ export class FleetConnection {
    * unreachable.
    */
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
+    // Choose the concurrency limit by how long the request may block. A mesh request names its operation in `do`, and a stream
+    // read has `poll`.
     const waits =
       'wait' in request
         ? request.wait
