@@ -23,7 +23,9 @@ export type MessageState = { readonly id: string } & (
 
 export interface MessageOptions {
   readonly key?: string | undefined;
-  /** The idempotency key, unless there is a `key` or the contract names a field of its own. */
+  /**
+   * The idempotency key. It is not used if `key` is given, or if the contract names a field of the data as its idempotency key.
+   */
   readonly token?: string;
   /** Anything with the W3C fields `traceparent` and `tracestate`. */
   readonly trace?: Readonly<Record<string, unknown>> | undefined;
@@ -31,7 +33,10 @@ export interface MessageOptions {
 
 export class MessageClient {
   readonly fleet: string;
-  /** The contracts that the fleet accepts or offers, by a name that is unique and has no dot. */
+  /**
+   * The contracts that the fleet accepts as input or as an offer of work to its shards. Each is listed under its short name, or
+   * under its full type if two share a name, with dots replaced by underscores.
+   */
   readonly contracts: ReadonlyMap<string, ListedContract>;
   readonly #connection: FleetConnection;
   readonly #waiters: ResultWaiters;

@@ -20,7 +20,10 @@ import { decodeError, encodeError } from './wire.ts';
 const POLL_MS = 1_000;
 const POLLS_MAX = 3;
 
-/** The answer to a poll: pages, each with the index of its cursor in the request. */
+/**
+ * The answer to a poll. A page is the next events of one stream, and `index` is the position of that stream's cursor in the
+ * request.
+ */
 type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
 
 type Request = <T>(request: AccessRequest) => Promise<T>;
@@ -36,7 +39,7 @@ export function remoteAccess(request: Request): MessageAccess {
   };
 }
 
-/** Answers the requests of `remoteAccess`. */
+/** The fleet's side: answers the requests that `remoteAccess` sends. */
 export class AccessServer {
   readonly #access: MessageAccess;
   readonly #polls = new Map<string, () => void>();
@@ -52,7 +55,10 @@ export class AccessServer {
     return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
   }
 
-  /** Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. */
+  /**
+   * Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. `poll` is the poll's id, and `replaces` is
+   * the id of an earlier poll to end now. `takeBatch` limits the answer to the pages that fit in one message.
+   */
   async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const [stop, timer] = [new StopToken(), setTimeout(resolve, POLL_MS)];
@@ -77,6 +83,7 @@ export class AccessServer {
   }
 }
 
+/** A caller's request for the next page of one stream. `stop` cancels it, and `waiters` are called once `outcome` is set. */
 interface Read {
   readonly cursor: StreamCursor;
   readonly stop: StopToken;
@@ -84,6 +91,7 @@ interface Read {
   outcome: Outcome<StreamPage> | { readonly thrown: unknown } | null;
 }
 
+/** The client's side: batches the reads of all streams into at most `POLLS_MAX` concurrent long polls. */
 class StreamPolls {
   readonly #request: Request;
   /** The polls in flight, by id, each with the reads that it serves. */
@@ -108,8 +116,8 @@ class StreamPolls {
   }
 
   /**
-   * Starts a poll for the queued reads. At `POLLS_MAX`, it replaces the smallest poll and takes over its reads, so that idle
-   * streams never block an active one.
+   * Starts a poll for the queued reads. If `POLLS_MAX` polls are already in flight, the new poll replaces the one with the fewest
+   * reads and takes those reads over, so that idle streams never block an active stream. Reads that get no page are queued again.
    */
   async #poll(): Promise<void> {
     const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;

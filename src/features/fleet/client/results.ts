@@ -19,15 +19,15 @@ type Ended = (readonly [id: string, outcome: Outcome])[];
 
 /**
  * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the argument if there is no such
- * message.
+ * message. `access.parts` looks up the stored records of the message.
  */
 export async function resolveMessageId(access: MessageAccess, id: string): Promise<string> {
   return (await access.parts(id))[0]?.id ?? id;
 }
 
 /**
- * The fleet's side: returns the outcomes of those messages that have ended. With `wait`, it answers as soon as one has, or after
- * `POLL_MS`.
+ * The fleet's side: returns the outcomes of the messages in `ids` that have ended, as many as fit in one answer. With `wait`, it
+ * answers as soon as any message has ended, or after `POLL_MS`.
  */
 export async function endedResults(
   flow: Pick<Flow, 'result'> & { readonly access: MessageAccess },
@@ -110,8 +110,8 @@ export class ResultWaiters {
       for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
     }
     this.#polls -= 1;
-    // If none ended, these messages are slow. They join the next poll instead of starting their own, which keeps polls free for
-    // new messages.
+    // If no message of this poll ended, they are probably all slow. Unless other ids are queued or no other poll is in flight,
+    // they wait to join the next poll. This keeps a poll free for new messages.
     const areSlow = ended.size === 0 && this.#queuedIds.size <= ids.length;
     if (!areSlow || this.#polls === 0) void this.#poll();
   }

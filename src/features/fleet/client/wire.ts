@@ -27,7 +27,11 @@ export type { SignalState } from '../../flow/core/steps.ts';
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
 export const INLINE_BYTES_MAX = 60_000;
 
-/** Every request is safe to repeat. Where the caller gives no idempotency key, `token` identifies a repeat. */
+/**
+ * A request from a client to a fleet. Every request is safe to repeat: if the caller gives no idempotency key, the fleet
+ * recognizes a repeat by its `token`. `start`, `read` and `acknowledge` consume the fleet's numbered outputs, for the
+ * subscription called `name`.
+ */
 export type FleetRequest =
   | AccessRequest
   | UserRequest
@@ -41,7 +45,7 @@ export type FleetRequest =
   | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
   | ({
       readonly op: 'signal';
-      /** Set if `data` is the result of `encodeValue`. */
+      /** Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must decode it. */
       readonly isEncoded?: true;
       readonly id: string;
       readonly name: string;
@@ -60,8 +64,8 @@ export interface SendRequest extends SendOptions {
   /** The idempotency key to use instead of `token`, if the message has no other. */
   readonly defaultKey?: string | undefined;
   /**
-   * Set by a client with `queueWhenDown`. The message then has an `id`, and perhaps a `key` too, and is submitted after the
-   * messages that were queued while the fleet was down.
+   * Set by a client with the option `queueWhenDown`, which stores messages in a backlog while the fleet is down. The fleet
+   * submits this message only after that backlog. Such a message always has an `id`, and may also have a `key`.
    */
   readonly afterBacklog?: true;
 }
@@ -75,9 +79,12 @@ export interface FleetSummary {
   readonly pid: number;
   /** The name of the node that answers, if the fleet is a cluster. */
   readonly node?: string;
-  /** What `send` accepts. */
+  /** The contract types that `send` accepts. */
   readonly accepts: readonly string[];
-  /** What its agents act on. Absent if the fleet runs a version without a mesh. */
+  /**
+   * The contract types of the mesh actions that the fleet's agents handle. Absent if the fleet runs a version of Skein without a
+   * mesh.
+   */
   readonly actions?: readonly string[];
   readonly outputs: readonly string[];
 }

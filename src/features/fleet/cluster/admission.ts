@@ -19,8 +19,11 @@ export async function checkDatabase(database: Database, onWarning: (detail: stri
 }
 
 /**
- * Adds the node to the roster. A conflicting node may have died with an unexpired lease, so this waits until that node either
- * renews its lease (and then throws) or loses it. `replaces` is the session id of an earlier process that is known to have ended.
+ * Adds the node to the roster, where each node holds a lease that it keeps renewing. A conflicting node may have died before its
+ * lease expired, so this function waits: it throws if that node renews its lease, and proceeds if the lease expires.
+ *
+ * A `session` is the id of one process lifetime of a node. `replaces` is the session of this node's previous process, which is
+ * known to have ended.
  */
 export async function enterRoster(
   database: Database,
@@ -38,7 +41,8 @@ export async function enterRoster(
       const roster = await readRoster(transaction, fleet.name);
       const skew = clockProblem(roster);
       if (skew !== null) throw new SkeinError('clock-skew', skew);
-      // A copied state directory names a session that may still be alive, so the machine and the path must match too.
+      // `replaces` was read from the state directory. If that directory is a copy, the original's process may still be alive, so
+      // the machine and the directory's path must match too.
       const ended = roster.nodes.find(
         (one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home,
       );

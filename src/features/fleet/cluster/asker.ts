@@ -17,7 +17,10 @@ const WATCH_MS = 250;
 const [RETRY_MS_MIN, RETRY_MS_MAX] = [10, 200];
 const REREAD_MS = 50;
 
-/** What a node receives. It answers with a `ControlAnswer`, or with `null` if it does not have the host open. */
+/**
+ * What a node receives: a request for the node itself or, with `host`, for one of its partitions. The node answers with a
+ * `ControlAnswer`, or with `null` if it does not have that partition open.
+ */
 export interface Envelope {
   readonly host?: string;
   readonly request: ControlRequest;
@@ -60,7 +63,7 @@ export class Asker {
     return this.#roster;
   }
 
-  /** Caches a roster, unless the cached one was read later. */
+  /** Caches a roster, unless the cached one is newer. `askedAt` is the time at which a roster was read. */
   updateRoster(roster: Roster): Roster {
     if (roster.askedAt > this.#roster.askedAt) this.#roster = roster;
     this.#readError = null;
@@ -71,6 +74,10 @@ export class Asker {
     return this.updateRoster(await readRoster(this.#database, this.#fleet.name));
   }
 
+  /**
+   * Sends a request to the node that serves `target`, and retries with backoff until it is answered. Throws `unreachable` after
+   * the timeout, or as soon as a roster read during this call shows that a target node is not up.
+   */
   async ask(target: AskTarget, request: ControlRequest, options: AskOptions = {}): Promise<ControlAnswer> {
     const { timeoutMs = Math.max(TIMEOUT_MS_MIN, 3 * this.#fleet.leaseMs), signal } = options;
     const envelope = JSON.stringify('host' in target ? { host: target.host, request } : { request });

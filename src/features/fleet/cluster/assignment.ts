@@ -7,9 +7,9 @@ import type { HostOwner, NodeInfo } from './types.ts';
 type Candidate = Pick<NodeInfo, 'name' | 'state' | 'nats' | 'accepts'>;
 
 /**
- * Maps each host to the node that should own it, or to null if no node accepts it. A host stays with its owner unless the owner
- * no longer accepts it, or has at least two more hosts than another node that does. `nodes` and `owners` must be in the same
- * order on every node.
+ * Maps each host to the node that should own it, or to null if no node lists it in `accepts`. A host stays with its current
+ * owner, with two exceptions: the owner no longer accepts the host, or another eligible node has at least two hosts fewer than
+ * the owner. `nodes` and `owners` must be in the same order on every node.
  */
 export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOwner[]): Map<string, string | null> {
   const up = nodes.filter(({ state }) => state === 'up');

@@ -19,7 +19,10 @@ import type { FleetSettings } from './types.ts';
 const PING_MS = 5000;
 
 export interface CheckClusterOptions extends ConnectClusterOptions, WantedSettings {
-  /** The name that a node would join under. It is no conflict if the node running in the state directory `home` has it. */
+  /**
+   * The name that a node would join under. The check fails if a live node has this name, unless that node runs in the state
+   * directory `home`.
+   */
   readonly node?: string | undefined;
 }
 
@@ -30,7 +33,10 @@ export interface ClusterCheck {
   readonly detail: string;
 }
 
-/** Never rejects. Without `fleet` it checks every fleet of the database. Checks that depend on a failed one are left out. */
+/**
+ * Runs all checks, and never rejects. Without `options.fleet` it checks every fleet of the database. Checks that depend on a
+ * failed check are left out.
+ */
 export async function checkCluster(options: CheckClusterOptions): Promise<readonly ClusterCheck[]> {
   const certificate = checkCertificate(options.security);
   if (certificate.some(({ ok }) => !ok)) return certificate;
@@ -74,6 +80,10 @@ async function checkClock(database: Database): Promise<ClusterCheck> {
   return check('clock', clockProblem({ skewMs }), "this machine's clock agrees with PostgreSQL's");
 }
 
+/**
+ * Checks one fleet's settings, the name of the joining node, and the roster (the table of nodes and partition owners). `hasNats`
+ * says whether NATS answered, and is undefined if NATS is not configured.
+ */
 async function checkFleet(
   fleet: FleetSettings,
   roster: Roster,
@@ -113,6 +123,7 @@ async function pingNodes(fleet: FleetSettings, { nodes }: Roster, options: Check
   return answers.flatMap((one) => (one.status === 'rejected' ? [errorMessage(one.reason)] : [])).join('; ') || null;
 }
 
+/** Builds a check's result: failed with `problem` as its detail, or passed if `problem` is null. */
 function check(name: ClusterCheck['name'], problem: string | null, found: string): ClusterCheck {
   return { name, ok: problem === null, detail: problem ?? found };
 }

@@ -23,12 +23,15 @@ const SOCKET_MS = 60_000;
 export interface ConnectClusterOptions extends ClusterAddress {
   /** Default: the only fleet of the database. */
   readonly fleet?: string | undefined;
-  /** A state directory. A node that runs in it is reached over its Unix socket instead of NATS. */
+  /** A state directory. If a node runs in this directory, the client reaches that node over its Unix socket instead of NATS. */
   readonly home?: string | undefined;
   readonly regionStores?: RegionUrls | undefined;
 }
 
-/** A link that also reads the databases of regions. */
+/**
+ * A connection to a cluster (`ClusterLink`) that can also read the regional databases, in which a fleet may keep the data of
+ * particular regions.
+ */
 export interface ClusterClient extends ClusterLink {
   /** The fleet's main and regional databases. They are looked up at the first call and then cached. */
   stores(): Promise<FleetStores>;
@@ -42,6 +45,8 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
     const cipher = (): Promise<Keyring | null> => Keyring.open(database, fleet.name, security.keySource);
     let connecting: Promise<Messenger> | null = null;
     let messenger: Messenger | null = null;
+    // Use the command socket if `node` is the process (`session`) recorded in `home`. Otherwise connect to NATS, where `openSeal`
+    // provides the key that encrypts requests.
     const transport: EnvelopeTransport = async (node, envelope, signal) => {
       if (home !== undefined && readRecord(home, fleet.name)?.session === node.session) {
         const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);

@@ -35,7 +35,8 @@ export async function connectToNodes(
         const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
         return { connection, close: () => nodes.close() };
       }
-      // A node that has just died is still listed as up. Wait longer in that case, since another node may answer.
+      // A node that has just died is still listed as up. So if any node was listed, keep trying for at least `reconnectMs`, since
+      // another node may answer.
       const until = started + (nodes.hasFoundNode ? Math.max(waitMs, reconnectMs) : waitMs);
       if (typeof answer === 'string' && Date.now() >= until) throw new SkeinError('not-running', answer, { retryable: true });
     }
@@ -85,7 +86,7 @@ export class AnyNode {
     }
   }
 
-  /** Queues a message for a fleet that is down, like `Backlog.add`. It needs only PostgreSQL. */
+  /** Stores a message in the cluster's backlog, from which the fleet takes it when it is up again. It needs only PostgreSQL. */
   async queue(message: QueuedMessage): Promise<boolean> {
     try {
       return await queueInCluster(await this.#acquire(), message);

@@ -16,7 +16,10 @@ export interface HeartbeatOptions {
   readonly database: Queryable;
   readonly fleet: FleetSettings;
   entry(): NodeEntry;
-  /** Called after each renewal. `wasCutOff` is true if the previous renewal failed or came too late. */
+  /**
+   * Called after each successful renewal with the roster, the current table of nodes and partition owners. `wasCutOff` is true if
+   * the previous renewal failed or came too late.
+   */
   onRenewed(roster: Roster, wasCutOff: boolean): void;
   onLost(why: string): void;
   onRegained(): void;

@@ -1,6 +1,9 @@
 /**
  * A cluster node's background work on the partitions' ledgers and journals, outside the commit path. It signs checkpoints of the
  * ledgers and witnesses (countersigns) them, and it indexes and prunes the history of the partitions that it owns.
+ *
+ * A *head* (`LedgerHead`) describes one partition's ledger: the partition's name, the ledger's length and the database that holds
+ * it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -24,6 +27,7 @@ const RETENTION_MS = { min: 1000, max: 3_600_000 } as const;
 
 /**
  * Starts the background work. Call it before starting the partitions, so that it closes after them and signs their last entries.
+ * `stores` returns the fleet's databases: the main one and those of its regions.
  */
 export async function startHistory(
   node: ClusterNode,
@@ -58,6 +62,8 @@ export async function startHistory(
       searchable.set(head.name, head.length);
     }
   };
+  // Prunes the history older than `maxAgeMs`. In each database, the owner of the first partition also deletes the blobs that are
+  // no longer needed.
   const retain = async (maxAgeMs: number): Promise<void> => {
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
@@ -70,6 +76,7 @@ export async function startHistory(
     for (const [database, [first]] of Map.groupBy(all, (head) => head.database))
       if (isHeld(first!)) await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
   };
+  // Runs `work` periodically until the node stops. A failure is reported once, not at each repeat.
   const repeat = async (what: string, intervalMs: number, work: () => Promise<void>): Promise<void> => {
     let failure = '';
     for (let delay = Math.min(intervalMs, fleet.leaseMs); ; delay = intervalMs) {

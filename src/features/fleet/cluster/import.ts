@@ -72,7 +72,10 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
   }
 }
 
-/** Lets the embedded copy start again. Returns false if the fleet was not migrated. */
+/**
+ * Removes the "moved" mark that `importFleet` put on the SQLite store, so that the embedded fleet can start again. Returns false
+ * if the fleet was not migrated.
+ */
 export function undoImport(home: string, fleet: string): boolean {
   const path = embeddedStore(home, fleet);
   if (!isMoved(path)) return false;
@@ -80,7 +83,10 @@ export function undoImport(home: string, fleet: string): boolean {
   return true;
 }
 
-/** Whether the database already has this exact store. Throws if it has another fleet of this name, or an older copy. */
+/**
+ * Whether an earlier call has already copied the SQLite store at `path`, in its current state, to the database. Throws if the
+ * database has another fleet of this name, or an older copy.
+ */
 async function isCopiedTo(database: Database, fleet: string, path: string): Promise<boolean> {
   const [head] = await fleetHeads(database, fleet);
   const settings = (await storedFleets(database)).find(({ name }) => name === fleet);

@@ -30,13 +30,14 @@ export interface JoinOptions extends ClusterOptions {
   readonly fleet: string;
   /** The absolute path of the node's state directory. */
   readonly home: string;
-  /** The fields that the fleet's contracts list as `encrypted`. */
+  /** The message fields that the fleet's contracts mark as `encrypted`, that is, to be encrypted at rest. */
   readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
   /** Called if the node cannot continue and must be closed. */
   readonly onFailed?: (error: Error) => void;
 }
 
+/** Joins the cluster and returns the running node. If a step fails, everything that was opened so far is closed. */
 export async function joinCluster(options: JoinOptions): Promise<Node> {
   const { store, regionStores, nats, home, security = {}, onEvent = () => {}, onFailed = () => {} } = options;
   const opened: { close(): Promise<void> }[] = [];
@@ -44,6 +45,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
   const disconnect = async (): Promise<void> => void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
   let node: Node | null = null;
   try {
+    // The record that the node's previous process left in the state directory. A `session` is the id of one process lifetime.
     const before = readRecord(home, options.fleet);
     const [name, session] = [options.node ?? before?.node ?? newName(), randomUUID()];
     const warn = (detail: string): void => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail });
@@ -64,6 +66,8 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
         onFailed,
       }),
     );
+    // `admitNode` has checked the node's credentials. `seal` encrypts messages between nodes, `cipher` encrypts stored data, and
+    // `spiffeId` is the identity in the node's certificate.
     const { seal, cipher, spiffeId } = admission;
     const messenger =
       nats === undefined ? null : closeLater(await Messenger.connect(withNatsSecurity(nats, security), fleet, seal));
@@ -142,7 +146,8 @@ async function checkReachable(node: Node, servers: string, since = performance.n
     node.view.nodes.filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name).map(({ name }) => name);
   const asked = peers();
   if (asked.length === 0) return;
-  // Within two lease periods, the roster shows that a node has died or lost its connection.
+  // Within two lease periods, the roster shows whether a peer has died or lost its connection to NATS. Such a peer is not
+  // expected to answer.
   const timeoutMs = 2 * node.fleet.leaseMs;
   const answered = new AbortController();
   try {

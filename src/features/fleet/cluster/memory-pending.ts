@@ -18,6 +18,10 @@ interface Row extends StoredRequest {
   readonly request: Buffer;
 }
 
+/**
+ * The pending requests of one partition, as rows of `skein.memory_pending`. Each write gives a row a new random `version`, so
+ * that `discard` cannot delete a request that was stored again after it was listed.
+ */
 export class PendingRows implements RequestStore {
   readonly #database: Database;
   readonly #fleet: string;
@@ -58,7 +62,7 @@ export class PendingRows implements RequestStore {
     await this.#query('DELETE FROM skein.memory_pending WHERE fleet = $1 AND key = $2 AND version = $3', key, version);
   }
 
-  /** Returns the texts of the pending requests of all partitions. */
+  /** Returns the text of every pending request in all partitions, with a description of where it is stored (`place`). */
   async unlearned(): Promise<PendingLearnRequest[]> {
     const rows = await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1');
     const place = `skein.memory_pending in PostgreSQL at ${this.#database.name}`;
@@ -75,6 +79,7 @@ export class PendingRows implements RequestStore {
   async adopt(home: string): Promise<void> {
     const files = new PendingLearns(home, this.#fleet);
     for (const file of await files.list()) {
+      // Import only complete request files, which are named by a SHA-256 key. Other files are just deleted.
       if (file.version === file.key && /^[0-9a-f]{64}$/.test(file.key)) await this.put(file.key, await files.get(file.key));
       await files.discard(file);
     }

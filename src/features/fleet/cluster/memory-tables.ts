@@ -1,6 +1,10 @@
 /**
- * Stores a clustered fleet's memory in PostgreSQL: the signed operations of all replicas, and the requests of `ctx.learn` that
- * are still pending. The head row has the latest row version, and a claim maps a unique key to the memory that took it.
+ * Stores a clustered fleet's memory in PostgreSQL, in four tables:
+ * - `memory_row`: the signed operations of all replicas. Each write gives a row the next version number, so a replica can read
+ * everything after a version.
+ * - `memory_head`: one row per fleet, with the latest version number and a random id that identifies this store.
+ * - `memory_claim`: for each unique key, the id of the one memory entry that has claimed it.
+ * - `memory_pending`: the requests of `ctx.learn` that are not yet written to the memory.
  */
 import { randomUUID } from 'node:crypto';
 import type { RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
@@ -26,8 +30,9 @@ const READ = `
   WHERE head.fleet = $1 ORDER BY found.version`;
 
 /**
- * Writes rows and claims, unless a row's version is not the expected one or a claim is taken. Run it with the head row locked, so
- * that versions become visible in order.
+ * Writes rows and claims, all or nothing. Nothing is written if a row's stored version differs from `expected`, or if a key is
+ * already claimed. A row with null `bytes` is deleted. Run it with the `memory_head` row locked, so that versions become visible
+ * in order.
  */
 const WRITE = `
   WITH given AS (

@@ -23,8 +23,12 @@ export interface ClusterMemory extends RecallStore, NodePlugin {
   /** Opens the fleet's memory or, with `region`, that of the node's region. */
   open(options?: { readonly region?: string }): Promise<Memory>;
   metrics(): Readonly<Record<string, number>>;
+  /**
+   * The memory as one partition's handlers use it. Its `of` picks the regional or the fleet-wide memory for an agent, and its
+   * `sweep` deletes the stored `ctx.learn` requests that are no longer needed.
+   */
   ofPartition(name: string): PartitionMemory;
-  /** The fleet's replica, and that of the node's region if it has one. */
+  /** The replica of the fleet-wide memory, followed by the replica of the region's memory if the node has one. */
   readonly replicas: readonly UserMemory[];
 }
 
@@ -79,6 +83,10 @@ export async function startMemory(
   };
 }
 
+/**
+ * Opens the replica of a region's memory or, if `region` is null, of the fleet-wide memory. Its calls retry during a database
+ * outage.
+ */
 async function startReplica(
   node: ClusterNode,
   memorySettings: Partial<MemoryOptions>,
@@ -109,7 +117,8 @@ async function startReplica(
     search: (request, caller) =>
       retryDuringOutage(async () => {
         const ids = await replica.search(request, caller);
-        await opened.flushStore(); // a node that takes over the handler must be able to read these ids
+        // Store the results' operations first: after a failover, another node must be able to read these ids.
+        await opened.flushStore();
         return ids;
       }, caller.signal),
     change: (id, revision, caller) => retryDuringOutage(() => replica.change(id, revision, caller), caller.signal),
@@ -138,6 +147,10 @@ export async function importMemory(
   await replica.openIfStored().finally(() => replica.close());
 }
 
+/**
+ * Creates a replica that is backed by PostgreSQL, without opening it. `given` has the user's memory options, and `pending` stores
+ * the `ctx.learn` requests that are not yet written. Scopes under `control/` and `collective/` are not stored in the database.
+ */
 async function createReplica(parts: {
   readonly database: Database;
   readonly fleet: FleetSettings;
@@ -155,7 +168,7 @@ async function createReplica(parts: {
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
-  // Cannot collide, because fleet names have no underscore.
+  // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending };
 }

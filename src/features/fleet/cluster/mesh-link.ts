@@ -1,7 +1,11 @@
 /**
  * Connects a cluster node to the mesh, which runs coordinated actions and gathers across a fleet's members. Each node runs a
  * sector coordinator for its own members, and one elected node also runs the root, which coordinates the sectors. This file
- * carries frames between them, and runs the root while this node has the root lease.
+ * carries their protocol messages (*frames*), and runs the root while this node has the root lease.
+ *
+ * The *root lease* is a database row that names the elected node. Its `term` increases with each election. It is separate from
+ * the node's own lease (`hasLease`), which keeps the node in the cluster. A `session` is the id of one process lifetime of a
+ * node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Json, errorMessage } from '../../../core/kernel/index.ts';
@@ -27,6 +31,7 @@ const PRUNE_EVERY_MS = 600_000;
 
 type LinkHandlers = Parameters<MeshLink['start']>[0];
 
+/** A one-way message between nodes. `frame` is a string if it is compressed. */
 interface Post {
   readonly to: 'root' | 'sector';
   readonly frame: Frame | string;
@@ -82,8 +87,9 @@ export class ClusterMeshLink implements MeshLink {
   }
 
   /**
-   * Stores the sector's quarantines. It does not wait for the ledger entry, so that a quarantine works while the first partition
-   * has no node.
+   * Stores the sector's record of quarantined members, which are excluded from operations, and adds `entry` to the ledger. The
+   * ledger belongs to the first partition. This method does not wait for the entry, so that quarantining works while that
+   * partition has no node.
    */
   async storeSector(record: SectorRecord, entry: Json): Promise<void> {
     const key = await this.#started!.tables.storeSector(this.node, record);
@@ -118,13 +124,17 @@ export class ClusterMeshLink implements MeshLink {
     node.serve({ 'mesh-sector': async () => (await node.renew(), await this.#elect(), { ok: true }) });
     await node.setSector(true);
     await this.#elect();
-    // Notify the root. Once it has answered, its operations wait for this node's members. If it does not answer in time, it finds
-    // this node in the roster later.
+    // Tell the root that this node now runs a sector. Once the root has answered, its operations include this node's members. If
+    // it does not answer in time, it later finds this node in the cluster's table of nodes.
     const root = this.#sectors().find(({ session }) => session === this.#lease?.session);
     const askOptions = { timeoutMs: node.fleet.leaseMs, signal: this.#closed.signal };
     if (root !== undefined) await node.ask({ node: root.name }, { verb: 'mesh-sector' }, askOptions).catch(() => {});
   }
 
+  /**
+   * Runs one round of the election. It stops this node's root if that is out of date, claims a free root lease if this node is a
+   * candidate, and gives the lease up if it no longer is. It then notifies the sector if the root has changed.
+   */
   async #followLease(): Promise<void> {
     const [node, { tables, handlers }] = [this.#node, this.#started!];
     if (this.#closed.signal.aborted) return;
@@ -147,6 +157,7 @@ export class ClusterMeshLink implements MeshLink {
     if (hasChanged && lease !== null) handlers.onRootChanged();
   }
 
+  /** Tries to take the root lease. On success, it starts the root and resumes the unfinished operations. */
   async #claim(tables: MeshTables): Promise<void> {
     // Imported lazily, so that a fleet that does not use the mesh never loads it.
     const { RunningRoot } = await import('./mesh-root.ts');
@@ -176,7 +187,10 @@ export class ClusterMeshLink implements MeshLink {
     this.#node.post(session, { ...post, frame, ...(post.frame.ping !== undefined && { unpacks: true }) });
   }
 
-  /** Drops frames from a former root or a dead node. If this node's view is out of date, the sender retransmits the frame. */
+  /**
+   * Delivers a frame to this node's sector or root. Frames from a former root or a dead node are dropped. If a frame is dropped
+   * only because this node's information is out of date, nothing is lost, because the sender retransmits it.
+   */
   #receive({ to, frame: packed, unpacks }: Post, from: string): void {
     if (this.#closed.signal.aborted) return;
     if (unpacks === true) this.#compressionPeers.add(from);
@@ -186,6 +200,7 @@ export class ClusterMeshLink implements MeshLink {
     if (sector !== undefined) this.#root?.handle({ type: 'frame', node: sector.name, frame });
   }
 
+  /** On the root only: writes the finished operations to the ledger, and deletes those that are past the retention period. */
   async #recordAndPrune(): Promise<void> {
     if (this.#root?.isRunning !== true) return;
     const { tables } = this.#started!;

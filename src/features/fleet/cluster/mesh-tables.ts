@@ -1,7 +1,11 @@
 /**
- * Stores a cluster's mesh in PostgreSQL: the lease of its root (the elected coordinator), its operations (coordinated actions and
- * gathers), and the quarantines of each node's sector. An operation is stored in three parts: begin, decision and result. A local
- * operation is run by one node without the root. The tables are created on first use.
+ * Stores a cluster's mesh in PostgreSQL. The tables are created on first use:
+ * - `mesh_root`: the lease of the root, the elected coordinator.
+ * - `mesh_operation`: coordinated actions and gathers, each stored in three parts: begin, decision and result. A *local*
+ * operation is one that a single node runs without the root.
+ * - `mesh_sector`: for each node, the members that it has quarantined, that is, excluded from operations.
+ *
+ * A `session` is the id of one process lifetime of a node.
  */
 import { createHash } from 'node:crypto';
 import { StoreError } from '../../../core/ports/index.ts';
@@ -31,7 +35,8 @@ const SECTOR_MIGRATIONS = [
 ];
 
 /**
- * Guarded by session and revision, so that neither a former process of the node nor a delayed write can replace a later record.
+ * Writes a node's sector record, only if the writing session is alive and has not stored a higher revision. So neither a former
+ * process of the node nor a delayed write can replace a later record.
  */
 const WRITE_SECTOR = `
   INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAliveSql('$3')}
@@ -43,7 +48,10 @@ const CLAIM = `
   ON CONFLICT (fleet) DO UPDATE SET term = r.term + 1, session = $2 WHERE r.session = $2 OR NOT ${isAliveSql('r.session')}
   RETURNING term`;
 
-/** `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it. */
+/**
+ * Stores the parts of an operation that are still missing. Unless the operation is local (the term, `$4`, is null), the writer
+ * must be the current root. `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it.
+ */
 const WRITE = `
   INSERT INTO skein.mesh_operation AS o
   SELECT $1, $2, CASE WHEN $4::integer IS NULL THEN $3 END, $5, $6, $7, $8, CASE WHEN $8::text IS NOT NULL THEN now() END
@@ -83,7 +91,10 @@ export class MeshTables {
     return (await this.#database.query<RootLease>(query, [this.#fleet]))[0] ?? null;
   }
 
-  /** Starts a new term, which fences every earlier one. Returns null if another live node is the root. */
+  /**
+   * Makes this node the root, and returns its new term. Writes with an earlier term are rejected from then on. Returns null if
+   * another live node is the root.
+   */
   async claim(): Promise<number | null> {
     return (await this.#database.query<RootLease>(CLAIM, [this.#fleet, this.#session]))[0]?.term ?? null;
   }
@@ -120,7 +131,10 @@ export class MeshTables {
     return `${this.#session}/${revision}`;
   }
 
-  /** The ids of operations without a result, except the local operations of live nodes. */
+  /**
+   * The ids of the operations that a new root must resume: all that have no result, except local operations whose node is still
+   * alive.
+   */
   unfinished(): Promise<string[]> {
     return this.#ids(`finished_at IS NULL AND NOT ${isAliveSql('o.conductor')}`);
   }

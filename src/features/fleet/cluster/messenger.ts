@@ -27,7 +27,8 @@ export class Messenger {
   }
 
   static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal): Promise<Messenger> {
-    // The client drops a silent connection at the third ping, so this interval detects a failure within half a lease period.
+    // The last argument is the ping interval. The NATS client drops an unresponsive connection at the third ping, so a failure is
+    // detected within half of the period for which a node's lease lasts.
     const { connection, name } = await connectNats(place, undefined, fleet.leaseMs / 6);
     return new Messenger(name, new NatsRequests(connection, `skein.cluster.${fleet.id}`), seal);
   }

@@ -1,7 +1,7 @@
 /**
- * A node of a cluster. It renews its lease, owns its share of the hosts (the fleet's partitions), and answers control requests
- * for them and for itself. The roster is the table of nodes and host owners in PostgreSQL, and a session id identifies one
- * process lifetime of a node.
+ * A node of a cluster. It renews the lease that keeps it in the cluster (`Heartbeat`), owns its share of the fleet's partitions
+ * (`PartitionHolder`), and sends control requests (`Asker`) and answers them. The code calls a partition a *host*. The *roster*
+ * is the table of nodes and host owners in PostgreSQL, and a *session* is the id of one process lifetime of a node.
  */
 import { hostname } from 'node:os';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
@@ -92,7 +92,7 @@ export class Node implements ClusterNode {
         this.emit('lease-lost', 'warn', `the node stops its work until it can renew its lease: ${why}`);
       },
       onRegained: () => {
-        database.dropOverdue(); // a lost partition cannot be reopened until its last commit has ended
+        database.dropOverdue(); // end stalled database calls: a partition cannot reopen while its last commit is pending
         this.emit('lease-renewed', 'info', 'the node has renewed its lease');
       },
       onReplaced: () => {
@@ -145,8 +145,8 @@ export class Node implements ClusterNode {
   }
 
   /**
-   * Offers to own these hosts, and opens those that are assigned to this node. If one cannot be opened and there is no other
-   * node, throws its error.
+   * Offers to own these hosts, and opens those that are assigned to this node. If a host cannot be opened and no other node could
+   * take it, throws that host's error.
    */
   async hold(hosts: readonly LeasedHost[]): Promise<void> {
     await this.#holder.add(hosts);
@@ -210,6 +210,7 @@ export class Node implements ClusterNode {
     ];
   }
 
+  /** The problems that do not stop this node from working, including the hosts that no node accepts (`unplaced`). */
   degraded(): string[] {
     const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${errorMessage(error)}`);
     return [
@@ -238,7 +239,7 @@ export class Node implements ClusterNode {
     ];
   }
 
-  /** Answers an encoded `Envelope`. */
+  /** Answers a JSON-encoded request, which is addressed to one of this node's hosts or, without `host`, to the node itself. */
   async receive(envelope: string): Promise<string> {
     const { host, request } = JSON.parse(envelope) as Envelope;
     const text = JSON.stringify(await (host === undefined ? this.answer(request) : this.#answerFor(host, request)));
@@ -285,6 +286,7 @@ export class Node implements ClusterNode {
     return hasFailed && this.#holder.hostCommands(host) !== commands ? null : answer;
   }
 
+  /** Applies the roster after a lease renewal. `wasCutOff` is true if the previous renewal failed or was late. */
   #renewed(roster: Roster, wasCutOff: boolean): void {
     this.#asker.updateRoster(roster);
     this.#holder.applyRoster(roster, wasCutOff);
@@ -308,7 +310,10 @@ export class Node implements ClusterNode {
   }
 }
 
-/** The roster row of a node that offers no hosts yet. */
+/**
+ * The roster row of a node that offers no hosts yet. `accepts` will list the hosts that the node can own, and `refuses` its
+ * reason for each of the others.
+ */
 export function initialNodeEntry(
   parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger' | 'spiffeId'>,
 ): NodeEntry {

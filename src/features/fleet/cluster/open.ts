@@ -1,6 +1,12 @@
 /**
- * The `FleetBackend` for a node of a cluster. It joins the cluster, and starts the node's services (regions, history, control
- * plane, memory, backlog) and its partitions. Services are closed in reverse order.
+ * The `FleetBackend` for a node of a cluster. It joins the cluster, and starts the node's partitions and these services, which
+ * are closed in reverse order:
+ * - regions: stores partitions in the database of their region
+ * - history: signs, indexes and prunes the ledgers
+ * - control: applies the cluster's halts, policy and budgets
+ * - memory: the node's replica of the fleet's memory
+ * - backlog: submits the messages that clients queued while the fleet was down
+ * - users: erases end users' data
  */
 import { dirname } from 'node:path';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
@@ -78,7 +84,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
           stopping: stopping.signal,
           isResponsible,
         });
-      // The file is from before the fleet was migrated to the cluster.
+      // There are two backlogs: the cluster's, in PostgreSQL, and a local file that may remain from before the fleet was migrated
+      // to the cluster. The node that owns the first partition serves the cluster's backlog.
       const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
       const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
       const users = addPlugin(

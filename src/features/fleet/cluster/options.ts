@@ -14,8 +14,8 @@ export interface ClusterOptions {
   /** The PostgreSQL URL of the cluster's database. Default: the fleet is embedded, and stores its data in `home`. */
   readonly store?: string;
   /**
-   * By region, the PostgreSQL URL of the database for the agents with `placement: { region }`. A node needs only that of the region in
-   * its `labels`. Default: all data is in `store`.
+   * The PostgreSQL URL of each region's database, by region name. Agents with `placement: { region }` store their data there. A
+   * node needs only the URL of its own region, which its `labels` name. Default: all data is in `store`.
    */
   readonly regionStores?: Readonly<Record<string, string>>;
   /** The NATS servers over which nodes reach each other. A single node needs none. */
@@ -24,9 +24,14 @@ export interface ClusterOptions {
   readonly node?: string;
   /** The node's labels, which decide the partitions that it may hold. */
   readonly labels?: Labels;
-  /** How long a silent node keeps its partitions, in milliseconds. Default: what the fleet has stored, at first 10,000. */
+  /**
+   * How long a node that has stopped responding keeps its partitions, in milliseconds. Default: the fleet's stored setting, or
+   * 10,000 for a new fleet.
+   */
   readonly leaseMs?: number;
-  /** The number of partitions. It is fixed when the fleet is created. Default: what the fleet has stored, at first 12. */
+  /**
+   * The number of partitions. It is fixed when the fleet is created. Default: the fleet's stored setting, or 12 for a new fleet.
+   */
   readonly partitions?: number;
   /** TLS, logins, the join token and encryption at rest. Default: none of them; requests between nodes are always encrypted. */
   readonly security?: SecurityOptions;
@@ -36,7 +41,10 @@ export interface ClusterOptions {
 export interface ClusterEvent {
   /** Distinguishes it from the other events of a fleet. */
   readonly kind: 'cluster';
-  /** What happened. `notice` is anything else that is worth a log line. */
+  /**
+   * What happened. `acquired`, `released` and `refused` mean that this node opened, closed or could not run a partition, and
+   * `unplaced` that no node can hold one. `notice` is anything else that is worth a log line.
+   */
   readonly change: 'joined' | 'acquired' | 'released' | 'refused' | 'unplaced' | 'lease-lost' | 'lease-renewed' | 'notice';
   /** How serious it is. */
   readonly level: 'info' | 'warn' | 'error';

@@ -1,6 +1,9 @@
 /**
- * Keeps the hosts (partitions) that a cluster node has open in line with the computed assignment of hosts to nodes. It acquires
- * the leases of free hosts, and hands over those that are assigned to another node. Each open host is a `Tenancy`.
+ * Opens and closes the hosts (partitions) of a cluster node, so that they match the assignment of hosts to nodes that
+ * `assignHosts` computes. It acquires the leases of free hosts, and hands over those that are assigned to another node.
+ *
+ * A `Tenancy` is one period in which this node owns a host, from acquiring its lease to closing it. The *roster* is the cluster's
+ * table of nodes and leases, and a *session* is the id of one process lifetime of a node.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
@@ -15,8 +18,8 @@ import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
 
 const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
 /**
- * How long, in lease periods, a node waits before it tries a host again: after the host failed (`failed`), after the node could
- * not open it (`refused`), and at most if no other node has taken it (`unowned`).
+ * How long, in lease periods, a node waits before it tries a host again. `failed` applies if the host failed while running, and
+ * `refused` if the node could not open it. `unowned` caps both waits while no other node has taken the host.
  */
 const RETRY_LEASE_PERIODS = { failed: 1, refused: 60, unowned: 2 };
 
@@ -31,6 +34,7 @@ export interface HolderOptions {
   onChange(): void;
 }
 
+/** Why this node does not accept a host for now. `at` is a `performance.now()` time. */
 interface Refusal {
   readonly kind: 'refused' | 'failed';
   readonly error: unknown;
@@ -129,6 +133,7 @@ export class PartitionHolder {
       const [held, session] = [this.#tenancies.get(host), roster.sessions.get(host)];
       const [isLeased, isAssigned] = [session === node.session, plan.get(host) === node.name];
       if (held !== undefined) {
+        // The roster was read before this host was acquired, so it says nothing about the current lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;
         if (!isLeased) held.tenancy.lose();
         else if (!isAssigned && !held.isLeaving && !this.#isLeaving) {
@@ -136,6 +141,7 @@ export class PartitionHolder {
           held.tenancy.drain(HANDOVER_MS);
         }
       } else if (isAssigned && !this.#isLeaving && !this.#refusals.has(host)) {
+        // A released lease is free at once. An expired lease, which still names a session, is free only after the delay above.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeased || isFree) this.#acquire(host);
       } else if (isLeased) void this.#release(host);
@@ -166,7 +172,8 @@ export class PartitionHolder {
     const tenancy = new Tenancy(this.#hosts.get(host)!, this.#shared);
     const done = tenancy.ended.then(async (ending) => {
       this.#recordEnding(host, ending);
-      // A lease that was not given up on purpose is kept, so that this node reopens the host if no other node has taken it.
+      // Release the lease, unless this node never got it (`missed`) or lost it unintentionally (`lost`). A lost lease is left in
+      // place, so that this node reopens the host if no other node has taken it.
       if (ending.kind !== 'missed' && ending.kind !== 'lost') await this.#release(host);
       this.#tenancies.delete(host);
     });
@@ -188,7 +195,7 @@ export class PartitionHolder {
       await this.#leases.release(host);
       this.#options.onChange();
     } catch {
-      // The next renewal finds the lease and releases it, or it expires.
+      // If the release fails, `applyRoster` tries again after the next renewal, or the lease expires.
     }
   }
 

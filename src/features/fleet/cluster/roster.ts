@@ -20,7 +20,10 @@ export interface Roster extends ClusterView {
   readonly skewMs: number;
 }
 
-/** The state in which the previous owner left a host. */
+/**
+ * How the previous owner left a host. `wasAbandoned` means that it did not release the lease. `wasIsolating` means that it was
+ * running messages in isolation, to find one that crashes the process.
+ */
 export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
 interface RosterRow {
@@ -123,6 +126,7 @@ export class Leases {
     return (await transaction.query(held, [...this.#key, host])).length === 1;
   }
 
+  /** Sets the flag that the host's next owner reads as `wasIsolating`. */
   async setIsolating(host: string, isIsolating: boolean): Promise<void> {
     const update = 'UPDATE skein.cluster_lease SET isolating = $4 WHERE fleet = $1 AND session = $2 AND host = $3';
     await this.#database.query(update, [...this.#key, host, isIsolating]);

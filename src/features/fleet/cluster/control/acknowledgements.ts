@@ -10,8 +10,12 @@ import type { Queryable } from '../../../../runtime/postgres/index.ts';
 const WAIT_MS = 5000;
 const POLL_MS = 50;
 
+/** What a halt did on one node: the work that it `stopped`, and the work that is `left` running. */
 interface Acknowledgement extends HaltResult {
-  /** Null if the halt's scope matches something on the node. Otherwise the scopes that do exist there. */
+  /**
+   * Null if the halt's scope matches something on the node. Otherwise the scope is unknown there, and this lists the scopes that
+   * do exist.
+   */
   readonly unknown: readonly string[] | null;
 }
 
@@ -24,7 +28,11 @@ export interface NodeAnswer extends Acknowledgement {
   readonly leaseMs: number;
 }
 
-/** Returns the function that acknowledges the cluster's halts that have taken effect on this node. */
+/**
+ * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on this node. The node's local
+ * halt log (`register`) holds copies of the cluster's orders (`followed`) under epochs of its own, and `hereOf` maps a cluster
+ * epoch to the local one.
+ */
 export function createHaltAcknowledger(
   database: Queryable,
   register: HaltRegister,
@@ -78,7 +86,10 @@ export function nodesToAsk(database: Queryable): Promise<readonly Pick<NodeAnswe
   );
 }
 
-/** Returns the scopes that exist on this node, without internal ones, or null if `scope` is among them. */
+/**
+ * Returns null if `scope` matches something that a live process on this node has registered. Otherwise returns the registered
+ * scopes, without those of Skein's internal actors, system agents and unnamed hosts.
+ */
 function scopesIfUnmatched(register: HaltRegister, scope: string): string[] | null {
   const present = register.present().filter(({ process }) => isAlive(process));
   const known = new Set(present.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]));

@@ -1,7 +1,7 @@
 /**
- * Caches large payloads (blobs) of a clustered fleet in local files. The policy gate is synchronous, so it reads blobs from the
- * host's directory and not from the database. The host consults the gate when a commit becomes durable, so this delays that
- * notification until the blobs that the commit refers to are copied. Unused copies are deleted.
+ * Caches large payloads (blobs) of a clustered fleet in local files. The policy gate is synchronous, so it can read blobs only
+ * from the host's directory, not from the database. The host consults the gate as soon as the store reports a commit as durable.
+ * The cache therefore delays that report until every blob that the commit refers to has a local copy. Unused copies are deleted.
  */
 import { rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -21,7 +21,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
     try {
       rmSync(directory, { recursive: true, force: true });
     } catch {
-      // a copy was being written; the directory is cleared again when this node next opens the partition
+      // A copy was still being written. The directory is cleared again when this node next opens the partition.
     }
   };
   clear();
@@ -47,7 +47,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   }, UNUSED_MS / 4).unref();
   closed.addEventListener('abort', () => (clearInterval(sweep), clear()), { once: true });
 
-  /** `whenCached` calls `done` once the blobs are cached. This queue keeps the callbacks in order. */
+  /** `whenCached` calls `done` once the blobs are cached. `queue` keeps these callbacks in order. */
   let queue: Promise<unknown> = Promise.resolve();
   const whenCached = (refs: readonly BlobRef[], done: () => void): void => {
     if (refs.length === 0 && waiting === 0) return done();
@@ -67,6 +67,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
         return ref;
       },
     },
+    /** When an erasure deletes blobs, delete their local copies first. */
     async erasable(realm, host) {
       const erasable = await backend.erasable(realm, host);
       const sweepBlobs: typeof erasable.sweepBlobs = (erased, since) => {
@@ -89,7 +90,10 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   };
 }
 
-/** The blobs that the gate may need. It sees only the host's own records: activities to start and messages to deliver. */
+/**
+ * Returns the blobs that the gate may need for these writes. The gate reads only the records of `HOST_ACTOR`, which are the
+ * activities to start and the messages to deliver.
+ */
 function blobsIn(writes: readonly RecordWrite[]): BlobRef[] {
   return writes.flatMap(({ room, value }) =>
     room === HOST_ACTOR && value?.includes(BLOB_FIELD) === true

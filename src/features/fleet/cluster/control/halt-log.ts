@@ -1,7 +1,7 @@
 /**
  * The halt log of a cluster: the same signed halt and resume orders as in a state directory, stored as database rows and numbered
- * by epoch. Until operators are named, any key may sign, so anyone with write access to the database can halt and resume.
- * Afterwards any key can still halt.
+ * by epoch. Initially any key may sign an order, so anyone with write access to the database can halt and resume. Once the log
+ * names specific keys as its operators, only they can resume, but any key can still halt.
  */
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { OrderRecord } from '../../../../platform/halt/orders.ts';
@@ -14,8 +14,8 @@ import type { Queryable } from '../../../../runtime/postgres/index.ts';
 export class ClusterHaltLog {
   readonly database: Queryable;
   /**
-   * The initial set of signers. One entry has the database's random id in place of a key, which distinguishes the logs of two
-   * clusters.
+   * Who may sign before operators are named. The entry `ANY_KEY` is a wildcard. The other entry is not a real key but the
+   * database's random id, which distinguishes the logs of two clusters.
    */
   readonly firstAuthority: HaltAuthority;
 
@@ -58,8 +58,8 @@ export class ClusterHaltLog {
   }
 
   /**
-   * Runs `decide` on the current log and stores the one order that it may append. If another writer appended first, `decide` runs
-   * again. `origin` is an idempotency key: of the orders with the same one, only the first is stored.
+   * Runs `decide` on the current log. `decide` may append one order, which is then stored. If another writer has appended in the
+   * meantime, `decide` runs again. `origin` is an idempotency key: if a stored order already has this origin, nothing is added.
    */
   async change<T>(decide: (record: OrderRecord) => T, origin: string | null = null): Promise<T> {
     for (;;) {
@@ -79,6 +79,10 @@ export class ClusterHaltLog {
     }
   }
 
+  /**
+   * Returns true if the order is now stored, or one with the same `origin` is. Returns false if another order has taken its
+   * epoch.
+   */
   async #insert(signed: SignedHaltOrder, origin: string | null): Promise<boolean> {
     const insert = 'INSERT INTO skein.control_halt VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING 1';
     if ((await this.database.query(insert, [signed.order.epoch, JSON.stringify(signed), origin])).length > 0) return true;

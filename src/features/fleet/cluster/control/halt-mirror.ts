@@ -1,7 +1,11 @@
 /**
- * Synchronizes the halt log of a node's state directory with that of its cluster. The local log follows the cluster's, that is,
- * it copies its orders, as it would another machine's. Halts that were written only locally, by an alert rule or during a
- * database outage, are published to the cluster. An epoch is an order's sequence number in a log.
+ * Synchronizes the halt log of a node's state directory with the halt log of its cluster, in both directions.
+ *
+ * The local log *follows* the cluster's log: it stores a copy of each cluster order, and exposes the copies as `followed`. Halts
+ * that were written only locally, by an alert rule or during a database outage, are published to the cluster.
+ *
+ * A log's `authority` lists the operators, whose keys may sign orders. Its `firstAuthority` is the initial list, which also
+ * identifies the log.
  */
 import { canonicalJson, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { CLUSTER_NODE } from '../../../../platform/halt/automatic-halts.ts';
@@ -23,7 +27,7 @@ export function isLocalScope(scope: string): boolean {
 /** The halts of a state directory that are not copies of the cluster's. */
 export function localHalts(log: HaltLog): HaltRow[] {
   const rows = log.inForce(null).map((one) => toHaltRow(one, log));
-  // `there` is set only on a halt that was copied from the followed log.
+  // `there` is a halt's id in the followed log, so only copied halts have it.
   return rows.filter(({ there }) => there === undefined);
 }
 
@@ -55,7 +59,8 @@ export class HaltMirror {
     const last = this.register.read().followed!.orders.at(-1);
     const orders = await this.#cluster.ordersFrom(last?.epoch ?? 1);
     if (last === undefined || canonicalJson(orders[0]?.order ?? null) === canonicalJson(last)) return this.#relay(orders);
-    // The database was restored to an earlier state. The halts that it has lost become local ones, and are published again.
+    // The cluster no longer has the last order that was copied, so its database was restored to an earlier state. Start following
+    // it afresh. The halts that the database has lost become local halts, and are published again.
     await this.#follow();
     this.#relay(await this.#cluster.ordersFrom(1));
   }
@@ -66,7 +71,8 @@ export class HaltMirror {
     const { epoch } = log;
     if (epoch === this.#published) return;
     for (const { id, scope, level, by, reason, at } of localHalts(log)) {
-      // An unsigned halt is the placeholder for a damaged row, which concerns only this directory.
+      // Skip halts that concern only this directory: those with a local scope, and those with an empty key, which stand in for a
+      // damaged row of the log.
       if (isLocalScope(scope) || log.signerOf(haltEpoch(id)!).publicKey === '') continue;
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
       const origin = `${this.#operator.publicKey} ${id} ${at}`;
@@ -74,8 +80,8 @@ export class HaltMirror {
       if (!appended.ok)
         throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
       await this.pull();
-      // Resume the local original, now that the cluster has a copy. This is rejected for a kill, or if the directory has named
-      // operators; the halt then stays in force locally too.
+      // Resume the local original, now that the cluster has a copy. The resume is rejected if the halt's level is `kill`, or if
+      // the directory has named operators. The halt then stays in force locally too.
       resumeHalt(this.register, this.#operator, id, 'passed on to the cluster');
     }
     this.#published = epoch;
@@ -85,6 +91,10 @@ export class HaltMirror {
     this.register.close();
   }
 
+  /**
+   * Makes the local log follow the cluster's log from its start. Throws if the directory already follows a log that cannot be
+   * replaced.
+   */
   async #follow(): Promise<void> {
     const before = this.register.read().followed;
     if (before === null || this.register.read().cluster !== null) {
@@ -98,7 +108,10 @@ export class HaltMirror {
       );
   }
 
-  /** A fleet that moves to a cluster keeps its named operators, unless the cluster has its own. */
+  /**
+   * Copies the operators that were named in this directory to the cluster, unless the cluster has named its own. A fleet that
+   * moves to a cluster thus keeps its operators.
+   */
   async #publishOperators(): Promise<void> {
     const { authority, firstAuthority } = this.register.read();
     if (authority === firstAuthority) return;
@@ -109,6 +122,7 @@ export class HaltMirror {
     });
   }
 
+  /** Appends to the local log the cluster's orders that it does not have yet. */
   #relay(orders: readonly SignedHaltOrder[]): void {
     const isNew = ({ order }: SignedHaltOrder): boolean => order.epoch > this.register.read().followed!.epoch;
     for (const relayed of orders)

@@ -1,7 +1,8 @@
 /**
- * Synchronizes the policy files and their activation history between a cluster's database and a node's state directory. The side
- * with fewer activations receives those that it lacks. Each policy gate verifies the reviewers' signatures itself, so the
- * database is not trusted to decide what is active.
+ * Synchronizes the policy files and their activation history between a cluster's database and a node's state directory. An
+ * activation is a signed record that puts a reviewed set of policies into force. Both sides keep an append-only list of
+ * activations, and the shorter list receives those that it lacks. Each policy gate verifies the reviewers' signatures itself, so
+ * the database is not trusted to decide what is active.
  */
 import type { ActivationRecord } from '../../../../core/governance/index.ts';
 import { canonicalJson, type Json, SkeinError } from '../../../../core/kernel/index.ts';
@@ -19,9 +20,13 @@ export async function policyRevision(database: Queryable): Promise<string> {
   return row!.revision;
 }
 
-/** Brings the directory up to date, and returns the files that the database has. Throws if their histories differ. */
+/**
+ * Copies the database's policy files and activations to the state directory. Returns the database's files, as content by name.
+ * Throws if the two activation histories have diverged.
+ */
 export async function pullPolicy(database: Queryable, files: PolicyFiles): Promise<ReadonlyMap<string, string>> {
-  // Read the activations before the files. An activation's files are never stored after it, so none can be missing.
+  // Read the activations before the files. Files are stored no later than the activation that refers to them, so in this order no
+  // file can be missing.
   const theirs = await readActivations(database);
   const rows = await database.query<{ name: string; content: string }>('SELECT name, content FROM skein.control_policy_file');
   const ours = activationsIn(files);
@@ -35,7 +40,10 @@ export async function pullPolicy(database: Queryable, files: PolicyFiles): Promi
   return new Map(rows.map(({ name, content }) => [name, content]));
 }
 
-/** Stores what the directory has added since `pullPolicy` returned `pulled`. Returns false if another activation came first. */
+/**
+ * Copies the state directory's new activations and changed files to the database. `pulled` is the result of the preceding
+ * `pullPolicy`. Returns false if another node has stored a conflicting activation since then.
+ */
 export async function pushPolicy(database: Database, files: PolicyFiles, pulled: ReadonlyMap<string, string>): Promise<boolean> {
   const ours = activationsIn(files);
   const changed = [...files.shared()].filter(([name, content]) => pulled.get(name) !== content);
@@ -72,12 +80,14 @@ async function readActivations(database: Queryable): Promise<string[]> {
   return rows.map(({ record }) => record);
 }
 
+/** Returns the state directory's activations as canonical JSON. Throws if they are corrupt. */
 function activationsIn(files: PolicyFiles): string[] {
   const state = policyState(files);
   if (!state.ok) throw new SkeinError('corrupt', [`${state.problem.what} in ${files.home}`, ...state.problem.details].join(': '));
   return state.value.changes.map(({ record }) => canonicalJson(record as unknown as Json));
 }
 
+/** Whether the two histories disagree at a position that both have. */
 function differ(ours: readonly string[], theirs: readonly string[]): boolean {
   return ours.some((record, at) => (theirs[at] ?? record) !== record);
 }

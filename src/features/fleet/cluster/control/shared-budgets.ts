@@ -1,7 +1,8 @@
 /**
- * Enforces the budgets of a whole clustered fleet on the partitions of one node. Each partition commits its own spending account,
- * and each node reads all accounts from the database ten times a second. Between two readings a node spends at most its share of
- * what was left, so nodes slow down near a limit instead of each using up the remainder.
+ * Enforces the budgets of a whole clustered fleet on the partitions of one node. Each partition commits its own *account*, the
+ * record of what it has spent from a budget. Ten times a second, each node takes a *reading* of all accounts from the database.
+ * Between two readings, each of N nodes spends at most 1/N of what was left, so nodes slow down near a limit instead of each
+ * using up the remainder.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
 import {
@@ -16,7 +17,7 @@ import {
 } from '../../../flow/core/budgets.ts';
 
 export const READ_MS = 100;
-/** A node whose last reading is older starts no handler that a budget covers. */
+/** If a node's last reading is older than this, the node starts no handler that a budget covers. */
 const AGE_MS_MAX = 1000;
 const CONFIRM_MS_MAX = 5000;
 
@@ -41,9 +42,9 @@ export class NodeBudgets {
   }
 
   /**
-   * Resolves with whether all reservations fit the budget, according to a reading that begins after this call. Each node commits
-   * its reservation and then reads, so if two nodes reserve the same remainder, at least one sees the other. Resolves with false
-   * if no reading arrives in time.
+   * Resolves with whether the reservations of all partitions together fit the budget, according to a reading that begins after
+   * this call. Each node commits its reservation before it calls this, so if two nodes reserve the same remaining amount, at
+   * least one of them sees both reservations. Resolves with false if no reading arrives in time.
    */
   confirm(budgetName: string, limit: Budget): Promise<boolean> {
     const since = performance.now();
@@ -62,7 +63,10 @@ export class NodeBudgets {
     });
   }
 
-  /** Returns one partition's view of the shared budgets. Its live accounts count until `closed` is aborted. */
+  /**
+   * Returns one partition's view of the shared budgets. The accounts that the partition reports through `update` count towards
+   * this node's totals until `closed` is aborted.
+   */
   of(partition: string, closed: AbortSignal): SharedBudgets {
     const own = new Map<string, Account>();
     if (!closed.aborted) this.#live.set(partition, own);
@@ -76,12 +80,18 @@ export class NodeBudgets {
     };
   }
 
+  /** Totals a budget from the last reading, using the newer in-memory accounts for this node's own partitions. */
   #total(budgetName: string, limit: Budget, now: Millis): BudgetStatus {
     const accounts = new Map(this.#read.get(budgetName));
     for (const [partition, own] of this.#live) if (own.has(budgetName)) accounts.set(partition, own.get(budgetName)!);
     return totalBudget(accounts.values(), limit, now);
   }
 
+  /**
+   * Returns the time until which work under this budget must wait, or null if it may start. `wanted` is the amount that the work
+   * would reserve. If the last reading shows the budget exhausted, work waits for the next window. It waits for the next reading
+   * if the last one is stale, or if this node has since spent the remainder or its share of it.
+   */
   #pausedUntil(budgetName: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
     const { exhausted, resumesAt, used: seen } = totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, now);
     if (exhausted) return resumesAt ?? Infinity;

@@ -1,7 +1,9 @@
 /**
  * Runs the control plane on a cluster node: it mirrors the cluster's halts and policy into the node's state directory, renews the
- * halt lease, and enforces fleet-wide budgets. The halt lease is the time until which the node's copy of the halts counts as
- * current. Without it, the node starts no work.
+ * halt lease, and enforces fleet-wide budgets.
+ *
+ * A node has two leases. Its *node lease* keeps it in the cluster, and is renewed elsewhere. Its *halt lease* (`lease` below) is
+ * the time until which its copy of the halts counts as current. Without a halt lease, the policy gate denies all work.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -40,7 +42,8 @@ export interface NodeControl extends NodePlugin {
   /** Creates the fleet-wide budget view for a partition that is being opened. */
   readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets & Pick<NodeBudgets, 'confirm'>;
   /**
-   * Wraps a partition so that its policy gate can read large payloads, and approvals are checked against the cluster's operators.
+   * Wraps a partition so that its policy gate can read large payloads from a local cache, and so that approvals are checked
+   * against the keys of the cluster's current operators.
    */
   readonly govern: (host: LeasedHost) => LeasedHost;
 }
@@ -65,8 +68,8 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     const revision = `${await policyRevision(heartbeatDatabase)} ${policyVersion(home)}`;
     if (revision !== policy) await mirrorPolicy(database, new PolicyFiles(home));
     policy = revision;
-    // The halt lease outlasts the usable part of the node's own lease. In a database outage the partitions therefore close before
-    // the gate starts to deny their messages.
+    // The halt lease lasts a full lease period, whereas the node stops relying on its node lease somewhat earlier. In a database
+    // outage the partitions therefore close before the gate starts to deny their messages.
     lease.until = askedAt + fleet.leaseMs;
   };
   try {
@@ -112,19 +115,21 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     budgets: budgets.of,
     govern(host) {
       const directory = join(home, 'hosts', hostId('flow', host.name), BLOB_CACHE);
-      // Left over from a crash; the partition may never return to this node to clear it.
+      // Delete any blob cache that a crash left behind. The partition may never be opened on this node again, so nothing else
+      // would delete it.
       rmSync(directory, { recursive: true, force: true });
       return {
         ...host,
         async open(held) {
-          // After an outage the node's own lease may be renewed before the halt lease. Opening now would turn the messages that
-          // the gate denies into dead letters.
+          // After an outage the node lease may be renewed before the halt lease. If the partition opened then, the gate would
+          // deny its messages and they would become dead letters.
           if (!isFresh()) throw new StoreError('busy', 'the node has no halt lease');
           const backend = withBlobCache(held.backend, directory, held.lost);
           const serve = (commands: HostCommands): (() => void) =>
             held.backend.serve!({
               ...commands,
-              // Check the decision against the current operators, not those of the last renewal.
+              // Pull the halt log first, because it lists the operators who may approve, and the list may have changed since the
+              // last renewal.
               approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
             });
           return host.open({ ...held, backend: { ...backend, serve } });
@@ -142,7 +147,10 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   };
 }
 
-/** Polls the budget accounts of all partitions. Polling starts only once a partition has asked about a budget. */
+/**
+ * Polls the spending accounts of all partitions, so that budgets apply across the fleet. Polling starts only once a partition has
+ * asked about a budget. `of` creates a partition's view of the budgets, and `ended` resolves when polling has stopped.
+ */
 function shareBudgets(
   node: ClusterNode,
   stopping: AbortSignal,

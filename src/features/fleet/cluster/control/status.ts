@@ -40,7 +40,10 @@ export interface ClusterStatus {
   readonly nodes: readonly NodeInfo[];
   readonly partitions: readonly PartitionRow[];
   readonly halts: readonly HaltRow[];
-  /** The regions whose databases were not read. The counts in `flow` exclude them, but its budgets include them. */
+  /**
+   * The regions that keep their partitions in a database of their own, which could not be read. The counts in `flow` exclude
+   * these regions. The budgets in `flow` include them, because spending is copied to the main database.
+   */
   readonly unreached: readonly UnreachedRegion[];
 }
 
@@ -58,7 +61,8 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   ]);
   const statuses = new Map(stored.map(({ name, records }) => [name, readStatus(records)?.status]));
   const merged = mergeStatus([...statuses.values()].filter((one) => one !== undefined));
-  // Totals one budget over all partitions, as of now, because a stored account may belong to a window that has since ended.
+  // Totals one budget over the spending accounts of all partitions. It uses the current time, because a stored account may belong
+  // to a window that has since ended. `budgetName` is an agent's name, or `WHOLE` for the fleet.
   const budgetStatus = (budgetName: string): BudgetStatus | null => {
     const own = [...(accounts.get(budgetName)?.values() ?? [])];
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
@@ -92,7 +96,10 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   return { flow, nodes, partitions, halts, unreached };
 }
 
-/** Returns the partitions that were ever opened, and the names of their agents. */
+/**
+ * Returns the partitions that were ever opened, and the names of their agents, which each partition stores in its `outline`
+ * table.
+ */
 export async function readOutlines(link: ClusterClient): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
   const partitions = await readPartitions(link, FLOW_ACTOR, ['outline']);
   const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);

@@ -28,8 +28,9 @@ export interface StoredPartition {
 }
 
 /**
- * Returns, in order, every partition that was ever opened, with the records that one actor has in the given tables. Each database
- * is read in one consistent snapshot. Partitions in an unreachable region are left out; see `unreadRegions`.
+ * Returns, in order, every partition that was ever opened, with the records that one actor has in the given tables. A fleet may
+ * have a separate database for each region. Each database is read in one consistent snapshot, and the partitions of an
+ * unreachable one are left out; see `unreadRegions`.
  */
 export async function readPartitions(
   link: Link,
@@ -69,8 +70,9 @@ export async function unreadRegions(link: Link): Promise<string[]> {
 }
 
 /**
- * Returns the budget accounts of all regions, by budget (an agent's name, or `WHOLE` for the fleet) and then by partition. It
- * needs only the main database.
+ * Returns the budget accounts (what each partition has spent), by budget and then by partition. A budget is named after its
+ * agent, or by the constant `WHOLE` for the fleet. The main database has copies of the regions' accounts, so no other database is
+ * needed.
  */
 export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<string, Map<string, Account>>> {
   const rows = await readStoredAccounts(link.database, link.fleet.name);

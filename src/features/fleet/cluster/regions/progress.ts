@@ -1,7 +1,7 @@
 /**
- * Copies the progress of partitions that are stored in a region's own database to the fleet's main database. The number of the
- * last commit reveals if the region's database was rolled back. The budget accounts let the nodes of all regions enforce
- * fleet-wide budgets.
+ * Copies the progress of partitions that are stored in a region's own database to the fleet's main database. A partition's
+ * progress has two parts. The number of its last commit reveals whether the region's database was later rolled back. Its budget
+ * accounts, which record what it has spent, let the nodes of all regions enforce fleet-wide budgets.
  */
 import { StoreError } from '../../../../core/ports/index.ts';
 import { FLEET_REALM, OF_FLEET } from '../../../../runtime/postgres/history-rows.ts';
@@ -41,7 +41,10 @@ export function readStoredAccounts(
   return main.query(`SELECT name, accounts FROM (${SELECT_PROGRESS}) own UNION ALL ${copies}`, [FLEET_REALM, fleet]);
 }
 
-/** Throws if the region's database lacks commits of the partition. Call it with the partition's row locked. */
+/**
+ * Throws if the region's database is behind the progress that was copied to the main database, and so has lost commits of the
+ * partition `name`. `server` is the regional database's address, for the error. Call it with the partition's row locked.
+ */
 export async function checkProgress(
   regional: Queryable,
   server: string,

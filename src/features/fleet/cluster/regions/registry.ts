@@ -20,6 +20,7 @@ export interface Region {
   readonly database: string | null;
 }
 
+/** The row of `skein.region_store` by which a regional database says which fleet and region it belongs to. */
 interface Marker {
   readonly fleet_id: string;
   readonly region: string;
@@ -31,8 +32,8 @@ export function readRegions(main: Queryable, fleet: string): Promise<Region[]> {
 }
 
 /**
- * Records where a new region is stored: in `own`, or in the main database if that is null. Throws if the region is already stored
- * elsewhere.
+ * Records which database stores a new region: `regionDatabase`, or the main database if that is null. Throws if the region is
+ * already stored elsewhere.
  */
 export async function registerRegion(main: Database, fleet: FleetSettings, name: string, own: Database | null): Promise<Region> {
   const find = async (): Promise<Region | undefined> => (await readRegions(main, fleet.name)).find((one) => one.name === name);
@@ -51,7 +52,7 @@ export function describeMissingUrl({ name, database }: Region): string {
   return `has no URL for its database (${database}): pass --region-store ${name}=URL, or set SKEIN_REGION_STORES`;
 }
 
-/** Throws unless `within` is the database of the region. `server` is that database's address, for the error message. */
+/** Throws unless `candidate` is the database of the region. `server` is the address of `candidate`, for the error message. */
 export async function checkRegion(within: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
   const { name, id, database } = region;
   if (id === null)

@@ -31,8 +31,8 @@ export interface NodeRegions extends NodePlugin {
 }
 
 /**
- * Throws if the database of the node's region, or of another region that it has a URL for, is missing or is not the registered
- * one.
+ * Connects to the regions' databases and registers them in the main database. Throws if this node has no URL for its own region's
+ * database, or if a URL leads to a different database than the one registered for that region.
  */
 export async function startRegions(
   node: ClusterNode,
@@ -80,6 +80,7 @@ export async function startRegions(
   }
 }
 
+/** Wraps a partition (`host`) so that it opens its store in the region's database. Its lease stays in the main database. */
 function storedIn(database: Database, region: Region, node: ClusterNode, host: LeasedHost): LeasedHost {
   const { database: main, fleet } = node;
   const leases = new Leases(main, fleet.name, node.session);
@@ -92,8 +93,9 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
         cipher: await node.cipher(),
         owner: fleet.name,
         lost,
-        // The transaction has locked the host's row. A node that gets the lease after this check waits for that lock, so it has
-        // the higher incarnation and fences this one.
+        // The lease is in another database, so this transaction cannot lock it. That is safe, because the transaction has locked
+        // the host's row: a node that gets the lease after this check waits for that lock, and so gets a higher incarnation
+        // number. This node's commits are then rejected.
         async mayOpen(transaction) {
           await checkRegion(transaction, database.name, fleet, region);
           await checkProgress(transaction, database.name, main, fleet.name, host.name);
