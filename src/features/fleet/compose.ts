@@ -21,7 +21,10 @@ interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'
   readonly shared: SharedFlowOptions;
 }
 
-/** Creates the `ShardProbe` of a fleet with a single host. Agents that bid for requests read their load and state through it. */
+/**
+ * Creates the `ShardProbe` of a fleet with a single host. When shard agents bid for a request, the probe tells them the fleet's
+ * current load and whether an agent already has state for an ordering key.
+ */
 export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'read'>) => Promise<T>) => Promise<T>): ShardProbe {
   return {
     status: () => withHost((host) => host.ask(FLOW_ACTOR, { ask: 'status' })) as Promise<FlowStatus>,
@@ -32,6 +35,10 @@ export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'rea
   };
 }
 
+/**
+ * Returns the hooks that agents defined with `shard()` carry. Their `broker` creates the system agent that assigns requests to
+ * the best bidder.
+ */
 export function findShardSupport(agents: FleetDefinition['agents']): ShardSupport[] {
   return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
 }
@@ -46,8 +53,8 @@ export const InvalidRecord: Contract<{ type: string; problem: string; text: stri
 );
 
 /**
- * The system agent that turns an invalid record into a dead letter. Retrying the dead letter delivers the record, once the
- * contract accepts it.
+ * The system agent that turns an invalid record into a dead letter. If the contract is later changed to accept the record,
+ * retrying the dead letter delivers it.
  */
 function sourceAgent(sources: FleetDefinition['sources']): Agent {
   const contracts = new Map(sources.map(({ contract }) => [contract.type, contract]));
@@ -69,7 +76,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   const broker = findShardSupport(agents)[0]?.broker(name, agents, services);
-  // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
+  // The memory's agent writes what handlers have learned. It is listed first so that it starts first: a message that becomes
+  // ready in the same commit can then recall what was just learned.
   const system = [
     memoryAgent(memory),
     callAgent(remote),

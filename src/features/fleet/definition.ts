@@ -72,12 +72,15 @@ export function fleet(options: FleetOptions): FleetDefinition {
   } = options;
   const owner = `fleet ${name}`;
   const shards = findShardSupport(given);
+  // Agents defined with `shard()` may need helper agents (`companions`), which are added to the fleet.
   const agents = [...given, ...(shards[0]?.companions(name, given) ?? [])];
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
   const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
   const isEmitted = (contract: Contract, except: object): boolean =>
     plans.some((one) => one !== except && has(one.says, contract));
+  // An agent's `plan` lists the contracts that it receives (`takes`), emits (`says`) and answers calls of (`offers`). The fleet's
+  // inputs are the contracts that an agent receives and no other agent emits. Its outputs are those that no agent receives.
   const entering = plans.flatMap((plan) => plan.takes.filter((one) => !isEmitted(one, plan) && !has(offers, one)));
   const leaving = plans.flatMap(({ says }) => says.filter((one) => !plans.some(({ takes }) => has(takes, one))));
   const parts = {
@@ -118,6 +121,7 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
 
+/** The validation rule for a source or sink, which must be of one of these kinds. */
 function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
   const shape = is.shape<Record<string, unknown>>;
   const common = {

@@ -1,6 +1,7 @@
 /**
- * Hot reload. A framework that evaluates the user's module again opens a new definition of a fleet that this process still runs. The old
- * instance is drained, the new one takes its place, and every handle continues with it.
+ * Hot reload. When a development server evaluates the user's module again, it opens a new definition of a fleet that this process
+ * still runs. In the *handover* that follows, the old instance is drained and the new one takes its place. A *handle* is the
+ * `RunningFleet` object that `open()` returns; existing handles switch to the new instance.
  */
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
@@ -96,7 +97,10 @@ class RunningSlot {
     }
   }
 
-  /** Drains the current instance and starts the new definition. If that fails to open, the old one is restarted. */
+  /**
+   * Drains the current instance and starts the new definition. If the new definition fails to open, the old definition is started
+   * again and the error is rethrown.
+   */
   async #replace(definition: FleetDefinition, how: Options): Promise<void> {
     await this.#instance.fleet.drain();
     try {
@@ -147,8 +151,8 @@ class RunningSlot {
   }
 
   /**
-   * Calls `use` with the current instance, after any handover in progress. If a later handover interrupts the call, `mayRepeat`
-   * decides whether it is retried.
+   * Calls `use` with the current instance, after any handover in progress. If a later handover interrupts the call, it is retried
+   * on the new instance if `mayRepeat` returns true.
    */
   #use<T>(use: (fleet: RunningFleet) => Promise<T>, mayRepeat?: (error: ClosedError) => boolean): Promise<T> {
     if (this.#handover !== null) return this.#handover.then(() => this.#use(use, mayRepeat));
@@ -166,8 +170,8 @@ class RunningSlot {
   }
 
   async #call(args: readonly unknown[]): Promise<unknown> {
-    // Where hot reloads are unlikely, use the instance's own `call`. It is faster than `send` and `result`, but does not return
-    // the id that is needed to resume after a handover.
+    // Hot reloads are likely only in development and under Next.js. Elsewhere, use the instance's own `call`, which is faster
+    // than `send` plus `result` but does not expose the message id that is needed to resume after a handover.
     if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
       const how = args[2];
       const hasKey = typeof how === 'string' || (getField(how, 'key') ?? getField(how, 'id')) !== undefined;
@@ -191,6 +195,7 @@ class RunningSlot {
     );
   }
 
+  /** Subscribes. If a handover ends the subscription, it continues on the new instance from its stored cursor. */
   async #subscribe(...[options, subscriber]: Parameters<RunningFleet['subscribe']>): Promise<void> {
     let instance = this.#instance;
     await this.#use((one) => ((instance = this.#instance), one.subscribe(options, subscriber)));

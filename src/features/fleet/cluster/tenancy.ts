@@ -29,7 +29,7 @@ export interface TenancyOptions {
   readonly fleet: string;
   readonly leases: Leases;
   hasLease(): boolean;
-  /** Runs `task` under a mutex that all tenancies of this node share. */
+  /** Runs `task` under a mutex that all tenancies of this node share, so that only one `isolate` call runs at a time. */
   inTurn<T>(task: () => Promise<T>): Promise<T>;
   onOpened(host: string): void;
   onNotice(detail: string): void;
@@ -108,6 +108,10 @@ export class Tenancy {
     }
   }
 
+  /**
+   * Builds the `HostLease` through which the open host uses its lease. Its `isolate` runs a handler that is suspected of crashing
+   * the process. It sets a flag on the lease meanwhile, so that after a crash the next owner knows which host was responsible.
+   */
   #lease(previousOwner: PreviousOwnerState): HostLease {
     const options = this.#options;
     const { database, fleet, leases } = options;

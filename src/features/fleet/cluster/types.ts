@@ -24,7 +24,10 @@ export interface FleetSettings {
   readonly name: string;
   /** A random id. It separates fleets of the same name that use different databases but one NATS server. */
   readonly id: string;
-  /** The initial number of partitions. It excludes those that were added later for a new placement; see `partitionCount`. */
+  /**
+   * The initial number of partitions. More are added later if an agent gets a new `placement` (required node labels); those are
+   * not counted here.
+   */
   readonly partitions: number;
   readonly leaseMs: number;
 }
@@ -82,11 +85,12 @@ export interface ClusterLink {
   /** Every logical host of the fleet, with its present owner. */
   owners(): Promise<readonly HostOwner[]>;
   /**
-   * Runs a command of a node (see `serve`) or of a logical host. The request may run more than once. Requests and answers are JSON of
-   * up to 16 MiB, also when the target is local. A command that throws answers `ok: false`. For a host, it waits out a takeover.
+   * Runs a command of a node (see `serve`) or of a logical host. The request may run more than once. Requests and answers are
+   * JSON of up to 16 MiB, also when the target is local. A command that throws answers `ok: false`. If a target host is moving to
+   * another node, the request waits for the new owner.
    *
-   * @throws SkeinError with the code `unreachable` if the node is dead or unknown, or nothing answers in time; `ClosedError` once the
-   * link is closed; the reason of `signal`.
+   * @throws SkeinError with the code `unreachable` if the node is dead or unknown, or nothing answers in time; `ClosedError` once
+   * the link is closed; the reason of `signal`.
    */
   ask(target: AskTarget, request: ControlRequest, options?: AskOptions): Promise<ControlAnswer>;
   close(): Promise<void>;
@@ -138,19 +142,23 @@ export interface NodeMonitor {
 
 /** A logical host that one node at a time has open. */
 export interface LeasedHost {
-  /** `partitionHost(fleet, n)` for a partition. */
+  /** For a partition: `<fleet>` or `<fleet>/<number>`. */
   readonly name: string;
   /** Only a node with all of these labels may own it. */
   readonly labels?: Labels;
   /**
-   * Called each time this node gets the lease. An error with the code `busy` is retried. After any other, the node reports it and
-   * leaves the host to other nodes: throw one if this code cannot load what is stored.
+   * Opens the host. Called each time this node gets the lease. If it throws an error with the code `busy`, it is retried. The
+   * node reports any other error and leaves the host to other nodes, so throw such an error if this version of the code cannot
+   * load the stored data.
    */
   open(lease: HostLease): Promise<HeldHost>;
 }
 
 export interface HostLease {
-  /** For `openFlowWith`. It checks the lease when it opens the store, and serves the host's commands to `ask({ host })`. */
+  /**
+   * The storage to open the host with. It checks the lease when it opens the store, and serves the host's commands to
+   * `ask({ host })`.
+   */
   readonly backend: HostBackend;
   /** Aborted when the lease is lost, and after the host has closed. */
   readonly lost: AbortSignal;
@@ -158,7 +166,10 @@ export interface HostLease {
   readonly wasAbandoned: boolean;
   /** Whether the previous owner died inside `isolate`. Only then can the crash be blamed on a message of this host. */
   readonly wasIsolating: boolean;
-  /** Runs the handler of a message that is suspected of killing the process. The node runs one at a time over all its hosts. */
+  /**
+   * Runs the handler of a message that is suspected of killing the process. The node runs only one such handler at a time, across
+   * all its hosts.
+   */
   isolate<T>(run: () => Promise<T>): Promise<T>;
   /**
    * Whether the lease is valid at this instant. After a process pause, other timers may fire before the one that aborts `lost`.
@@ -175,7 +186,10 @@ export interface HeldHost {
   close(): Promise<void>;
 }
 
-/** What a `start...(node)` function returns. Plug-ins are closed in reverse order, after the node's hosts. */
+/**
+ * A service that runs on a node, as returned by `startControl`, `startMemory` and the like. Plug-ins are closed in reverse order,
+ * after the node's hosts.
+ */
 export interface NodePlugin {
   close(): void | Promise<void>;
 }

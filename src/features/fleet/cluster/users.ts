@@ -1,6 +1,7 @@
 /**
- * Erases and exports a user's data in a cluster. Each partition and each node does its own part, because regions have their own
- * databases.
+ * Erases and exports an end user's data in a cluster. The data is spread over several *holders*: the partitions, each node's own
+ * files and memory replicas, and the backlogs of messages that were queued while the fleet was down. Each partition and each node
+ * does its own part, because regions have their own databases.
  */
 import { dirname } from 'node:path';
 import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
@@ -26,6 +27,8 @@ export function startUsers(
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
   const jobs = new Jobs();
+  // Runs a task on a node as a job, which may be long: `runJob` repeats the request until the job has finished and returned its
+  // result. Each answer's `slice` is one such reply.
   const askNode = (name: string, task: NodeTask): Promise<unknown> =>
     runJob(async (job) => {
       const answer = await node.ask({ node: name }, { verb: 'user', task, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
@@ -56,8 +59,9 @@ export function startUsers(
     close,
     methods: userMethods(holders),
     /**
-     * First applies to this node's files the erasures that it missed while it was down. Then repeats those that this node has on
-     * record but the database has lost, as after a restore. The node's memory replica catches up by itself.
+     * Brings this node's erasures in line with the cluster's, in two steps. First, it finds the erasures that happened while this
+     * node was down, and deletes the local log of policy decisions up to their time. Second, it repeats the erasures that this
+     * node has on record but the database has lost, as after a restore. The node's memory replica catches up by itself.
      */
     async catchUp() {
       const warn = (detail: string): void => node.report('warn', detail);

@@ -57,6 +57,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const flags = hostFlags(host.flow);
       const queued = fileBacklog(home, name);
       const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
+      // Everything that may hold an end user's data, for erasure and export.
       const holders = async (): Promise<Holders> => ({
         partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
         nodes: [
@@ -70,6 +71,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         isCluster: false,
       });
       const users = userMethods(holders);
+      // The backlog has the messages that clients queued while the fleet was down.
       const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
         serveBacklog(definition, {
           backlog: queued,
@@ -122,6 +124,10 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   };
 }
 
+/**
+ * With a `keySource`, turns on encryption at rest for the fleet's directory. Without one, warns if fields that the contracts mark
+ * as `encrypted` would be stored as plain text.
+ */
 function setUpEncryption(definition: FleetDefinition, home: string, keySource: string | undefined): void {
   const { name } = definition;
   const directory = partitionDirectory(home, name, 0);

@@ -19,8 +19,8 @@ import { memoryHost, partitionDirectory } from '../names.ts';
 import { removeLeftovers } from '../users/leftovers.ts';
 
 /**
- * Returns a description of each copy that stays unencrypted. Rejects with a `StoreError` of the code `busy` if the fleet is
- * running.
+ * Encrypts the fleet's store, blobs, backlog and memory in place. Returns a description of each leftover copy of the data that
+ * could not be removed and so stays unencrypted. Rejects with a `StoreError` of the code `busy` if the fleet is running.
  */
 export async function encryptStored(home: string, fleet: string): Promise<string[]> {
   const directory = partitionDirectory(home, fleet, 0);

@@ -1,4 +1,7 @@
-/** Opens the flow host of a fleet, or of one of its partitions, with the fleet's own actors, its output log and its events. */
+/**
+ * Opens the host that runs the agents (the flow) of a fleet or of one of its partitions. It adds the actors for subscription
+ * cursors and feature flags, and reports outputs, approvals and alerts as events.
+ */
 import { pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import { guarded } from '../../flow/description.ts';
@@ -18,7 +21,7 @@ export class FleetHost {
   readonly #flow = Promise.withResolvers<Flow>();
   readonly #client = Promise.withResolvers<FlowClient>();
 
-  /** `stopping` is aborted once a drain has stopped handlers from starting. */
+  /** `drain` aborts `stopping` once no more handlers can start. */
   constructor(fleet: string, outputs: readonly { readonly type: string }[], stopping: AbortController) {
     this.#fleet = fleet;
     this.#stopping = stopping;

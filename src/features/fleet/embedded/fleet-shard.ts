@@ -34,8 +34,8 @@ export class FleetShard implements RemoteCalls {
   #opening: Promise<Shard> | null = null;
 
   /**
-   * Once `stopping` is aborted, calls stop waiting. Their requests stay open, and the next start finds them by their idempotency
-   * keys.
+   * Once `stopping` is aborted, calls stop waiting for their answers. The requests stay open on the other shards, and after a
+   * restart the fleet finds them again by their idempotency keys.
    */
   constructor(home: string, definition: FleetDefinition, flow: Promise<FlowClient>, stopping: AbortSignal) {
     this.#home = home;
@@ -45,14 +45,16 @@ export class FleetShard implements RemoteCalls {
   }
 
   /**
-   * Lets other shards call what the agents offer. A fleet that is alone in its state directory has no callers, so its shard,
-   * which needs its own store and keys, is opened only once another host appears. Callers retry for much longer than that takes.
+   * Lets other shards call the contracts that the agents offer. This requires opening a shard for the fleet, with its own store
+   * and keys. A fleet that is alone in its state directory has no callers, so the shard is opened only once another host appears
+   * there. That delay is harmless, because callers retry for much longer.
    */
   async serveOffers(): Promise<void> {
     if (this.#definition.offers.length === 0) return;
     const { name } = this.#definition;
     const own = [hostId('flow', partitionHost(name, 0)), hostId(MEMORY_REALM, memoryHost(name)), hostId(OPERATION_REALM, name)];
-    // An existing store of the fleet's own shard counts too, because it may contain open requests.
+    // The shard is needed if the directory has any host besides those in `ownHostIds`. That includes the fleet's shard from an
+    // earlier start, which may have open requests.
     const isNeeded = (): boolean => namesIn(join(this.#home, 'hosts')).some((id) => !own.includes(id));
     if (isNeeded()) await this.open();
     else void this.#openWhen(isNeeded);
@@ -122,6 +124,7 @@ export class FleetShard implements RemoteCalls {
     return shard.need(capabilityOf({ type }), data, { ...options, signal: onlyCancellation(signal) });
   }
 
+  /** Serves another shard's request: sends it to the fleet as a message, and waits for the result. */
   async #serve(
     contract: Contract,
     request: unknown,
@@ -130,7 +133,8 @@ export class FleetShard implements RemoteCalls {
     const flow = await this.#flow;
     let id: string | null = null;
     try {
-      // Lets `skein explain` trace the message back to its caller.
+      // Record the caller's correlation id as the message's cause, so that `skein explain` can trace the message back to the
+      // caller.
       const cause = correlation !== null && isId(correlation) ? correlation : null;
       ({ id } = await flow.send(
         contract,

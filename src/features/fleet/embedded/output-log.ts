@@ -34,8 +34,9 @@ export class LocalOutputLog implements OutputLog {
       const page = await (await this.#flow).outputs(after);
       if (page.length === 0 && wait) await arrival;
       if ((page.at(-1)?.number ?? after) === after + page.length) return page;
-      // The numbers have gaps. `follows` lets the subscriber tell outputs that were evicted from the log from those that were
-      // erased.
+      // The output numbers have gaps, because outputs were either evicted from the start of the log or erased. Each output's
+      // `follows` is the number that a subscriber must have reached for nothing to be missed, so that the subscriber can ignore
+      // erased outputs but notice evicted ones.
       const { first } = (await (await this.#flow).status()).outputs;
       return page.map((output, i) => ({
         ...output,

@@ -67,7 +67,8 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
     const prompt = options.text === undefined ? data : options.text(data as T);
     const remote = new RemoteAgent(sdk, client, label, ctx);
     let content: Content | null = null;
-    // A task that an earlier attempt cancelled, or that the server has forgotten, is sent again.
+    // Each round sends the prompt as a new task. A further round is needed only if an earlier attempt cancelled the stored task,
+    // or the server has forgotten it.
     // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous one
     for (let round = 0; content === null; round++) content = await remote.ask(prompt, round);
     return applyAnswer(label, interpretAnswer(content, ctx), ctx);
@@ -95,8 +96,8 @@ class RemoteAgent {
   }
 
   /**
-   * Sends the prompt as a durable step and waits for the answer. Returns null if this round's task, which an earlier attempt
-   * started, was cancelled or no longer exists.
+   * Sends the prompt as a durable step and waits for the answer. If the step is replayed, it follows the task that an earlier
+   * attempt started. Returns null if that task was cancelled or no longer exists.
    */
   async ask(prompt: unknown, round: number): Promise<Content | null> {
     const { signal, runtime } = this.#ctx;
@@ -145,13 +146,18 @@ class RemoteAgent {
     }
   }
 
+  /**
+   * Polls a task until it ends. `newTask` is the task if this attempt has just created it, and null if it is from an earlier
+   * attempt.
+   */
   async #follow(id: string, fresh: Task | null): Promise<Content | null> {
     const { TaskState, taskStateToJSON } = this.#sdk;
     const { signal } = this.#ctx;
     const isRunning = (task: Task | null): boolean =>
       task?.status?.state === TaskState.TASK_STATE_SUBMITTED ||
       task?.status?.state === TaskState.TASK_STATE_WORKING ||
-      // A fleet that `skein a2a` serves reports a pending approval this way, and continues by itself once a person has decided.
+      // If the remote agent is a Skein fleet (`skein a2a`), this state means that an approval is pending. The task continues by
+      // itself once a person has decided.
       (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED && Array.isArray(task.metadata?.['approvals']));
     let task = fresh ?? (await this.#read(id));
     if (fresh === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
@@ -189,7 +195,10 @@ async function loadSdk(): Promise<Sdk> {
   }
 }
 
-/** Reads the agent card. Version 0.3 of the protocol is understood too. */
+/**
+ * Reads the agent card and creates a client, which sends `extraHeaders` with every request. Version 0.3 of the protocol is
+ * understood too.
+ */
 function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal): Promise<Client> {
   const fetchImpl: typeof fetch = async (input, init = {}) => {
     const url = new URL(input instanceof Request ? input.url : input);
@@ -198,7 +207,8 @@ function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal):
     const signal = init.signal ?? attemptSignal;
     const answered = await request(url, { ...init, headers, signal });
     const { response, body } = answered;
-    // Pass these on, because the SDK parses a call's error from the body. The REST transport answers 404 for an unknown task.
+    // Return protocol errors to the SDK instead of throwing, because it parses them from the body. For example, the REST
+    // transport answers 404 for an unknown task.
     const isProtocolError = init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
     if (!response.ok && !isProtocolError) throw await responseError(url, answered, signal);
     return new Response(body.length === 0 ? null : new Uint8Array(body), { status: response.status, headers: response.headers });

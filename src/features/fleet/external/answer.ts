@@ -49,7 +49,10 @@ export function attemptMetadata({ runtime, message, idempotencyKey, attempt }: A
   };
 }
 
-/** The parent for the other program's spans. A process that does not trace passes on the context of the message. */
+/**
+ * The W3C trace context to use as the parent of the other program's spans: the active span's or, if this process does not trace,
+ * the message's.
+ */
 export function traceFor(message: AgentContext['message']): TraceContext {
   const active = activeTrace();
   return active.traceparent === undefined ? pickTraceContext(message) : active;
@@ -82,8 +85,9 @@ export function parseAnswer(label: string, bytes: Uint8Array): unknown {
 }
 
 /**
- * Applies the program's answer. For an offered contract, the answer is returned as the result. Otherwise it is emitted: as the
- * agent's only output or, if the agent has several, as one or more `{ contract, data }` objects.
+ * Applies the program's answer. If the message is a call of a contract that the agent offers, the answer is returned as the
+ * call's result. Otherwise the answer is emitted. An agent with one output contract emits it as that contract's data. With
+ * several, the answer must be one or more `{ contract, data }` objects.
  */
 export function applyAnswer(label: string, answer: unknown, ctx: AgentContext): unknown {
   if (expectedResultSchema(ctx) !== null) return checkResult(label, answer, ctx);

@@ -1,7 +1,11 @@
 /**
  * Drives one attempt at a message in a worker, an external process that speaks a JSON-lines protocol. It processes the worker's
- * lines in order. A line is either a notification (`emit`, `done`, ...) or a request (`step`, `sleep`, `call`, ...), which is
- * made on the handler's context and answered with a `reply` line.
+ * lines in order. A line is either a notification (`emit`, `done`, ...) or a request (`step`, `sleep`, `call`, ...). A request
+ * starts the corresponding *operation* on the handler's context, and is answered with a `reply` line.
+ *
+ * A worker marks a request as `sequential` if it is made in the same order in every replay. A *concurrent* worker keeps running
+ * other branches of its handler while it has unanswered requests. The flow engine *suspends* an attempt that is only waiting, and
+ * later replays it.
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -38,10 +42,12 @@ export class WorkerAttempt {
   readonly #errors = new Map<unknown, unknown>();
   #end: { readonly result: unknown } | { readonly error: unknown } | null = null;
   #wake: (() => void) | null = null;
-  /** Whether the worker keeps running while it has open requests. Such a worker sends `idle` once it is blocked on replies. */
+  /**
+   * Whether the worker has declared itself concurrent. Such a worker sends `idle` once all its branches are blocked on replies.
+   */
   #isConcurrent = false;
   #replies = 0;
-  /** Releases the hold that keeps the attempt from being suspended; see `#preventSuspension`. */
+  /** Allows the attempt to be suspended again. Null unless `#preventSuspension` is in effect. */
   #release: (() => void) | null = null;
 
   constructor(label: string, ctx: AgentContext, calls: readonly Contract[], send: Send) {
@@ -58,11 +64,11 @@ export class WorkerAttempt {
   }
 
   /**
-   * Settles with what the worker's handler returns or throws.
+   * Sends the message to the worker, and settles with what the worker's handler returns or throws.
    *
-   * On a replay, the engine matches an operation with its stored result by position if the handler directly awaits the code that
-   * starts it, as it does this function, and otherwise by name. Sequential requests therefore start in this loop, and all others
-   * from a callback.
+   * On a replay, the engine must match each operation with its stored result. It matches by position if the operation starts in
+   * code that the handler directly awaits, such as this method, and otherwise by name. Sequential requests are therefore started
+   * in this method's loop, and all other requests from a callback.
    */
   async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
@@ -143,7 +149,10 @@ export class WorkerAttempt {
     else run.within(spend);
   }
 
-  /** Validates a request and starts it. Returns a promise if it starts later, from a callback. */
+  /**
+   * Validates a request, and starts it or queues it until `flush`. A request that is not sequential starts from a callback, and
+   * the returned promise then resolves once it has started.
+   */
   #accept(line: Line): Promise<void> | undefined {
     const { request } = line;
     if (!this.#requests.has(line.type))
@@ -157,8 +166,8 @@ export class WorkerAttempt {
     else if (line['sequential'] === true) this.#answer(line);
     else
       return new Promise((resolve) => {
-        // Only the first operation in a turn of the event loop is matched by name, so each request of a concurrent worker gets
-        // its own turn.
+        // The engine matches only the first operation in a turn of the event loop by name, so each request of a concurrent worker
+        // gets its own turn.
         (this.#isConcurrent ? setImmediate : queueMicrotask)(() => {
           if (this.#end === null) this.#guard(() => this.#answer(line));
           resolve();
@@ -186,15 +195,18 @@ export class WorkerAttempt {
   }
 
   /**
-   * Keeps the attempt from being suspended until the worker reports `idle`. Otherwise one waiting branch of the worker would
-   * suspend it while another branch's next request is still in transit.
+   * Keeps the attempt from being suspended until the worker reports `idle`. Otherwise the engine would suspend the attempt as
+   * soon as one branch of the worker waits, even though another branch's next request is still in transit.
    */
   #preventSuspension(): void {
     if (this.#isConcurrent && this.#release === null && this.#end === null)
       void this.#ctx.busy(new Promise<void>((resolve) => (this.#release = resolve)));
   }
 
-  /** Releases the hold, unless the worker had not yet seen every reply when it reported `idle`. */
+  /**
+   * Handles `idle` by allowing suspension again. `replies` is the number of replies that the worker had received. If more have
+   * been sent, the worker is about to continue, and the line is ignored.
+   */
   #noteIdle(replies: unknown): void {
     if (replies !== this.#replies) return;
     this.#release?.();

@@ -31,7 +31,7 @@ export class WorkerProcess {
   readonly #attempts = new Map<string, WorkerAttempt>();
   /** Attempts that were cancelled and that the worker has not ended yet. */
   readonly #cancelled = new Map<string, { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }>();
-  /** Attempts that have ended, but have a timed-out step that is still running in the worker. */
+  /** Attempts that have ended, but have a timed-out step that is still running in the worker and may yet report its cost. */
   readonly #lingering = new Map<string, WorkerAttempt>();
   readonly #framer = new LineFramer(LINE_BYTES_MAX);
   #count = 0;

@@ -49,8 +49,8 @@ export class WorkerSteps {
   }
 
   /**
-   * Removes and returns the run that a `step-done` or `step-error` line ends. If the line has no `run`, that is the oldest run of
-   * its request.
+   * Removes and returns the run that a `step-done` or `step-error` line ends. If the line has no `run` number, it ends the oldest
+   * run of its request.
    */
   end({ request, run }: Line): StepRun {
     const number = run ?? [...this.#runs].find(([, one]) => one.request === request)?.[0];
@@ -62,8 +62,8 @@ export class WorkerSteps {
   }
 
   /**
-   * Returns the run that a line belongs to, `null` outside of steps, or `undefined` if the run has ended. If the line has no
-   * `run`, that is the latest active run.
+   * Returns the run that a line belongs to. Returns `null` if the line was sent outside any step, and `undefined` if its run has
+   * ended. A line without a `run` field belongs to the latest active run.
    */
   find({ run }: Line): StepRun | null | undefined {
     if (run === undefined) return [...this.#runs.values()].at(-1) ?? null;

@@ -25,8 +25,8 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
 }
 
 /**
- * Coalesces concurrent calls, running one query at a time. Callers share the next query and not the running one, which may have
- * missed a change that they know of.
+ * Coalesces concurrent calls, running one query at a time. A caller never joins a query that is already running, since it may
+ * have started before a change that the caller must see. Such callers share the next query instead.
  */
 function coalesce<T>(query: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();

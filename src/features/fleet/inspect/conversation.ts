@@ -1,6 +1,9 @@
 /**
  * Reconstructs the conversation around one model call in a message's timeline, including the earlier calls of its tool loop. An
  * answer that is still being generated is read from the message's stream.
+ *
+ * Each call records only the prompt messages that are new. Its `model.earlier` counts the messages before those, and
+ * `model.thread` identifies its tool loop.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { CHUNK_TABLE, type StreamEntry } from '../../flow/core/index.ts';
@@ -71,7 +74,10 @@ export async function readConversation(
   };
 }
 
-/** Joins the stream chunks of the step at `position`. An entry without a chunk resets the text, as when the step is retried. */
+/**
+ * Joins the stream chunks of the step at `position` in its handler. Each entry is a pair of a step's position (null outside
+ * steps) and a chunk. An entry without a chunk resets the text, as when the step is retried.
+ */
 function streamedParts(entries: readonly StreamEntry[], position: number): ModelPart[] {
   const parts: { readonly type: 'text' | 'reasoning'; text: string }[] = [];
   for (const [part, chunk] of entries) {

@@ -2,9 +2,13 @@
  * Builds the timeline of a message, for `skein explain` and the console, from the facts that `facts.ts` has collected from the
  * journals and ledgers. It does no I/O.
  *
- * An item is one message at one agent, with the key `<agent>/<message id>`; a message id has 32 characters. An attempt that is
- * suspended and resumed consists of several runs. An operation is a step, sleep, signal wait or call of a handler. In ledger
- * entries, `said` marks a completed handler, `took` is the type of its input, and `gave_up` marks a final failure.
+ * - An *item* is one message at one agent. Its key is `<agent>/<message id>`, and a message id has 32 characters.
+ * - A *run* is one execution of a handler. An attempt that is suspended and resumed consists of several runs.
+ * - An *operation* is a step, sleep, signal wait or call of a handler. Its *position* is its number within the handler, and is
+ * stored as `at` in step records and reports. Everywhere else, `at` is a time.
+ * - In ledger entries, `said` marks a completed handler, `took` is the type of its input, and `gave_up` marks a final failure.
+ * `handed_back` means that the failure went to a caller instead of becoming a dead letter.
+ * - The key of a dead letter that an agent gave up is `own/<message id>`.
  */
 import { basename } from 'node:path';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
@@ -49,7 +53,10 @@ export interface TimelineEvent {
   /** The index of its entry in `ledger`. */
   entry: number | null;
   value: StoredValue | null;
-  /** The event that it belongs to: the message of an attempt, the attempt of a step, the call or attempt that sent a message. */
+  /**
+   * The id of the parent event. An attempt's parent is its message, a step's parent is its attempt, and a message's parent is the
+   * call or attempt that sent it.
+   */
   parent: string | null;
   /** For a run that resumes a suspended attempt: the id of the attempt's first run. */
   continues?: string;
@@ -73,10 +80,10 @@ interface Progress {
   attempt?: TimelineEvent;
   /** When its handler last started or finished an operation. */
   since: number;
-  /** The operations that are waiting and (below) running, by position. */
+  /** The operations that are waiting (`waits`) and the steps that are running (`running`), by position. */
   readonly waits: Map<number, TimelineEvent>;
   readonly running: Map<number, TimelineEvent>;
-  /** What steps that have no event yet have spent so far, by position. */
+  /** The spending of each unfinished step so far, by position. A step may spend before it has an event. */
   readonly costs: Map<number, Cost>;
   /** When it became ready for its next attempt. */
   readyAt?: number;
@@ -153,6 +160,7 @@ export class Timeline {
     this.#add(fact, { id, kind: 'message', name: type, agent: sender, message: id, status, detail, value });
   }
 
+  /** Handles the ledger entry for the start (`activity.intent`) or the end (`activity.outcome`) of a run. */
   #addAttempt(fact: EntryFact): void {
     const item = String(fact.body['key']);
     if (!this.#facts.ids.has(item.slice(-32))) return;
@@ -187,6 +195,9 @@ export class Timeline {
     }
   }
 
+  /**
+   * Handles a report from a running handler. A `note` announces a step that is still running, and any other report adds spending.
+   */
   #addReport(fact: ReportFact): void {
     const { id, report, at, partition } = fact;
     const progress = this.#itemProgress(report.key);
@@ -219,13 +230,18 @@ export class Timeline {
     if (position !== undefined) progress.costs.set(position, plus(progress.costs.get(position)));
   }
 
+  /**
+   * Handles the stored record of an operation, which has `begun` to wait, has `ended`, or is `paused` by a budget or until a
+   * retry.
+   */
   #addStep(fact: StepFact): void {
     const { item, index, step, at, partition } = fact;
     if (step.is !== 'begun' && step.is !== 'ended' && step.is !== 'paused') return;
     const progress = this.#itemProgress(item);
     const kind = step.kind === 'callAll' ? 'call' : step.kind;
     const { tookMs, date } = this.#facts.timings.get(commitScopedKey(fact, `${item} ${step.at}`)) ?? {};
-    // Earlier releases recorded no duration. Such a step is assumed to begin at its handler's previous operation.
+    // A step starts `tookMs` before it is recorded. Earlier releases recorded no duration, so such a step is assumed to start
+    // when its handler's previous operation ended.
     const start = kind !== 'step' ? at : tookMs === undefined ? progress.since || at : clampToAttemptStart(progress, at - tookMs);
     const fields = {
       id: commitScopedKey(fact, `${item} ${index}`),
@@ -261,6 +277,7 @@ export class Timeline {
         : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
   }
 
+  /** Handles a `decision` entry of the ledger. The fields that are present in its body tell what happened. */
   #addDecision(fact: EntryFact): void {
     const { body } = fact;
     const text = (field: string): string => (typeof body[field] === 'string' ? body[field] : '');
@@ -315,6 +332,7 @@ export class Timeline {
     this.#addEntry(fact, { ...approval, status: text('decision') === 'approve' ? 'approved' : 'rejected', detail });
   }
 
+  /** Handles a ledger entry about a dead letter: its creation or, with `done`, what an operator did with it. */
   #addLetter(fact: EntryFact): void {
     const { letter, done, by, detail, type } = fact.body as Readonly<Record<string, string | undefined>>;
     if (!this.#facts.letters.has(letter!)) return;
@@ -325,7 +343,7 @@ export class Timeline {
       parent: this.#facts.resumedMessages.get(letter!) ?? null,
     } as const;
     if (done !== undefined) this.#addEntry(fact, { ...about, name: letter!, status: done, detail: `by ${by}` });
-    // If an agent gave the message up, `#addDecision` has already added the event.
+    // If an agent failed on the message for good, `#addDecision` has already added the dead letter's event.
     else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? '')))
       this.#addEntry(fact, { ...about, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
   }

@@ -1,8 +1,10 @@
 /**
- * Collects what a fleet's partitions recorded about one input message and everything that it caused, by lookups in the index of
- * their journals and ledgers. `events.ts` builds a timeline from the result.
+ * Collects what a fleet's partitions recorded about one input message and everything that it caused. `events.ts` builds a
+ * timeline from the result. All these messages share a correlation id. They are found through each partition's history index,
+ * which returns the journal inputs and ledger entries that mention a key (`mentions`).
  *
- * An item is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters.
+ * An *item* is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters, so `slice(-32)`
+ * extracts it. A *position* is the number of a step, wait or call within its handler.
  */
 import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
@@ -39,7 +41,10 @@ export interface StepFact extends CommitPosition {
   readonly step: flow.StepEntry;
 }
 
-/** Something that a handler has reported for its timeline: a running step, or spending. */
+/**
+ * Something that a running handler has reported for its timeline: a step that is still running (`note`), or spending (`spend`,
+ * `checkpoint`).
+ */
 export interface ReportFact extends CommitPosition {
   readonly id: string;
   readonly report: Extract<flow.Report, { do: 'note' | 'spend' | 'checkpoint' }>;
@@ -62,9 +67,12 @@ export class Facts {
   readonly reports: Map<string, ReportFact> = new Map();
   /** How long a step ran, or the date that ends a wait. Keyed by commit, item and position; see `commitScopedKey`. */
   readonly timings: Map<string, { readonly tookMs?: number | undefined; readonly date?: number | undefined }> = new Map();
-  /** By message id: the operation that made the call. */
+  /** For each message that a handler's call sent, by message id: the calling item and the call's position. */
   readonly callers: Map<string, NonNullable<flow.ItemRecord['caller']>> = new Map();
-  /** By message id: the newest ordering key, view and status of any of its items. */
+  /**
+   * By message id: the newest ordering key, status text and `view` (what the handler has published about itself) of any of its
+   * items.
+   */
   readonly published: Map<string, Pick<flow.ItemRecord, 'view'> & { orderingKey?: string; status?: string }> = new Map();
   /** Ledger entries. They may include entries about other messages. */
   readonly entries: Map<string, EntryFact> = new Map();
@@ -79,7 +87,10 @@ export class Facts {
   readonly #partitions: readonly PartitionReader[];
   /** Further keys to look up: the envelopes of signals, and dead letters. */
   readonly #extraKeys = new Set<string>();
-  /** One timestamp for each commit, so that its reports and its writes stay in order. */
+  /**
+   * One timestamp for each commit. All reports and steps of a commit get this time, so that sorting by time does not separate
+   * them.
+   */
   readonly #times = new Map<string, number>();
   #chars = 0;
 
@@ -133,6 +144,7 @@ export class Facts {
     await Promise.all(this.#partitions.map((partition) => search(partition, null)));
   }
 
+  /** Adds the facts from one page of lookup results. Several inputs can share a commit, whose writes are read only once. */
   #add(partition: PartitionReader, { inputs, entries }: MentionsPage): void {
     for (const entry of entries) this.#addEntry(partition, entry);
     const commits = new Set<string>();
@@ -174,6 +186,7 @@ export class Facts {
       this.published.set(id, { ...this.published.get(id), ...(orderingKey && { orderingKey }), ...(view && { view }) });
   }
 
+  /** Stores a value, and counts its size towards `CHARS_MAX`. */
   #keep<T>(map: Map<string, T>, key: string, value: T): void {
     if (!map.has(key)) this.#chars += JSON.stringify(value).length;
     map.set(key, value);

@@ -1,6 +1,7 @@
 /**
- * The security side of joining a cluster: checks a node's certificate, join token and master key. Afterwards it polls for the
- * node's revocation, for new encryption keys and for problems with its certificate.
+ * The security side of joining a cluster. It checks a node's certificate, its single-use join token, and its master key, which
+ * unlocks the keys that encrypt the fleet's stored data. After the node has joined, it polls for the node's revocation, for new
+ * encryption keys and for problems with its certificate.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -33,6 +34,10 @@ export interface AdmitOptions {
   onFailed(error: Error): void;
 }
 
+/**
+ * What an admitted node gets. `seal` encrypts its messages to other nodes, `cipher` encrypts stored data (null in an unencrypted
+ * fleet), and `spiffeId` is the identity in its certificate.
+ */
 export interface Admission {
   readonly seal: ClusterSeal;
   readonly cipher: Keyring | null;
@@ -121,8 +126,8 @@ function checkEncryption({ fleet, security: { keySource, encrypt }, fields }: Ad
 }
 
 /**
- * Checks the node's certificate against the fleet's trust domain. The first node that names a domain stores it for all, and it
- * can change only while no node is up.
+ * Checks the node's certificate against the fleet's SPIFFE trust domain. The first node that is configured with a domain stores
+ * it for the whole fleet. The stored domain can change only while no node is up.
  */
 async function enforceTrustDomain(
   transaction: Queryable,
@@ -137,8 +142,8 @@ async function enforceTrustDomain(
 }
 
 /**
- * Reads or creates the secret that identifies this node as a member. It is flushed to disk before a join token is used to enroll
- * it.
+ * Reads or creates the secret that identifies this node as a member. A new secret is flushed to disk before the node enrolls with
+ * it, so that a crash cannot lose the secret after the join token is spent.
  */
 function memberSecret(directory: string): string {
   const path = join(directory, 'member.secret');

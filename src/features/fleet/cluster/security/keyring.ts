@@ -1,8 +1,9 @@
 /**
- * The data keys that encrypt a clustered fleet at rest (envelope encryption). PostgreSQL stores them wrapped by the master key.
- * The newest key encrypts, and all of them decrypt.
+ * The data keys that encrypt a clustered fleet at rest (envelope encryption). PostgreSQL stores them wrapped (encrypted) by the
+ * master key, whose location is called its `source`. The newest data key encrypts, and all of them decrypt.
  *
- * An encrypted ("sealed") value is the number of its data key as a u32, followed by the output of `StreamKey.seal`.
+ * An encrypted ("sealed") value is the number of its data key as a u32, followed by the output of `StreamKey.seal`, an
+ * authenticated cipher.
  */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -107,7 +108,8 @@ export async function enableEncryption(database: Database, fleet: string, source
     if (hasLiveNodes)
       throw new SkeinError('settings-differ', `the fleet ${fleet} runs without encryption: stop all its nodes to turn it on`);
     await insertKey(transaction, fleet, { number: 1, source, wrapped });
-    // Replace the key of NATS messages, because earlier backups contain it unencrypted.
+    // Delete the key that encrypts messages between nodes, so that a new one is created. Earlier backups contain the old key
+    // unencrypted.
     await dropMessageKey(transaction, fleet);
     return true;
   });
@@ -129,7 +131,7 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   const rewrapped = await Promise.all(
     keys.map(async ({ number, key }) => {
       const row = { number, source: after.source, wrapped: await after.wrap(key) };
-      await unwrap(after, fleet, row); // prove that it can be unwrapped, since a Vault policy may allow only encryption
+      await unwrap(after, fleet, row); // check before storing: a master key in Vault may permit wrapping but not unwrapping
       return row;
     }),
   );

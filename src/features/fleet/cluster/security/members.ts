@@ -8,6 +8,10 @@ import type { Database, Queryable } from '../../../../runtime/postgres/index.ts'
 import { changeSecurity, dropMessageKey, migrateSecurity } from './tables.ts';
 
 const NEW_TOKEN = 'create one with skein cluster token, and pass it in SKEIN_JOIN_TOKEN';
+/**
+ * SQL condition: the member `m` has no row in the roster, the table of current nodes. A `session` is the id of one process
+ * lifetime of a node.
+ */
 const NOT_IN_ROSTER = 'NOT EXISTS (SELECT 1 FROM skein.cluster_node n WHERE n.fleet = $1 AND n.session = m.session)';
 
 export interface Applicant {
@@ -25,7 +29,10 @@ export interface Member {
   readonly joinedAt: Date;
 }
 
-/** Registers a node as a member. Call it inside `changeSecurity`. Throws with the code `revoked` or `not-admitted`. */
+/**
+ * Registers a node as a member. Call it inside the transaction of `changeSecurity`, which serializes admissions. Throws with the
+ * code `revoked` or `not-admitted`.
+ */
 export async function enroll(transaction: Queryable, fleet: string, isLocked: boolean, applicant: Applicant): Promise<void> {
   const { name, session, spiffeId } = applicant;
   const secret = hash('sha256', applicant.secret);
@@ -36,10 +43,11 @@ export async function enroll(transaction: Queryable, fleet: string, isLocked: bo
   );
   const revoked = known.find(({ isRevoked }) => isRevoked);
   if (revoked !== undefined) throw revokedError(fleet, revoked.name);
-  // A known secret under a new name counts only while its member is not in the roster, so a copied state directory cannot become
-  // a second member.
+  // A node is already a member if its secret is known under its name. It may also bring a known secret under a new name, but only
+  // while no node with that secret is in the roster. Otherwise a copy of a state directory could become a second member.
   const isMember = known.some((one) => one.name === name) || (known.length > 0 && !known.some((one) => one.isInRoster));
   if (isLocked && !isMember) await spendToken(transaction, fleet, applicant);
+  // Remove this node's former names and, in an unlocked fleet, absent members that joined more than a day ago.
   const stale = isLocked ? 'secret = $2' : "(secret = $2 OR joined_at < now() - interval '1 day')";
   await transaction.query(
     `DELETE FROM skein.security_member m WHERE fleet = $1 AND ${stale} AND name <> $3 AND revoked_at IS NULL AND ${NOT_IN_ROSTER}`,
@@ -73,8 +81,8 @@ export function createToken(
 }
 
 /**
- * Revokes a member. This also locks the fleet, expires the unused tokens, which the node may have seen, and replaces the key of
- * NATS messages.
+ * Revokes a member. This also locks the fleet, expires the unused join tokens, which the revoked node may have seen, and replaces
+ * the key that encrypts messages between nodes.
  */
 export function revokeNode(database: Database, fleet: string, name: string): Promise<void> {
   return changeSecurity(database, fleet, async (transaction, { locked }) => {

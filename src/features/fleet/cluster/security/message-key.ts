@@ -1,6 +1,7 @@
 /**
- * Reads, and if necessary creates, the key that encrypts a cluster's NATS messages. It is kept in PostgreSQL. An encrypted fleet
- * stores it under a data key, so that reading the database does not reveal it.
+ * Reads, and if necessary creates, the key that encrypts a cluster's NATS messages. The key is kept in PostgreSQL, with a
+ * `generation` that increases each time it is replaced. A fleet with encryption at rest encrypts this key too, with one of the
+ * data keys in its `Keyring`, so that reading the database does not reveal it.
  */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -40,8 +41,8 @@ async function readMessageKey(database: Database, fleet: string, keyring: Keyrin
       const bytes = Buffer.from(stored, 'base64');
       return { generation, skewMs, key: (await keyring?.decryptBytes(bytes)) ?? bytes };
     }
-    // There is no key yet, or it was dropped. Store a new one, unless another process does so first or the data keys change, and
-    // read again.
+    // There is no message key yet, or it was deleted to force a replacement. Store a new one and read again. The update does
+    // nothing if another process has stored a key first, or if a newer data key has appeared.
     await keyring?.refresh();
     const key = randomBytes(KEY_BYTES);
     await database.query(

@@ -3,16 +3,20 @@
  * rejects replays, so each message can be opened only once. If a request is rejected as a replay or after a key change, the
  * sender retries it as a new message.
  *
- * A sealed message is the key's generation (u32), the time on the database's clock (u48), and the output of `StreamKey.seal`.
+ * A sealed message is the key's generation (u32), the time on the database's clock (u48), and the output of `StreamKey.seal`. The
+ * generation increases whenever the key is replaced. `StreamKey` marks each message with the id of its sender's `stream` and a
+ * `counter`, which together identify a replay.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asBuffer, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 
 const HEADER_BYTES = 10;
 const AGE_MS_MAX = 60_000;
-const REMEMBERED_MAX = 4096; // the replay window per sender; a message that is overtaken by more messages is rejected
+const REMEMBERED_MAX = 4096; // counters kept per sender; a message that arrives after more later ones may be rejected
+/** Before sealing, the key is read again if it was last read this long ago. */
 const FRESH_MS = 2000;
 const WAIT_MS = 200; // the longest wait for a key refresh, so that messages still flow during a database outage
+/** The least time between the reads that messages with a newer generation trigger. */
 const REREAD_MS = 100;
 
 export interface MessageKey {
@@ -77,6 +81,10 @@ export class ClusterSeal {
     return opened.plain;
   }
 
+  /**
+   * Records a message's counter, and returns false if it is a replay. It also discards the state of inactive senders and old
+   * counters.
+   */
   #isNew(stream: string, counter: number, time: number): boolean {
     let sender = this.#senders.get(stream);
     if (sender === undefined) {

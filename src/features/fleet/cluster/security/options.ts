@@ -3,7 +3,10 @@ import { checkOptions, is, type OptionRules } from '../../../../core/kernel/inde
 
 /** How a node or client secures its connections and the fleet's data. Files are read again when they change. */
 export interface SecurityOptions {
-  /** The path of a PEM file with the authorities of the servers. It turns on TLS 1.3 to PostgreSQL and NATS. Default: the system's. */
+  /**
+   * The path of a PEM file with the certificate authorities that the servers' certificates must chain to. Setting it turns on TLS
+   * 1.3 to PostgreSQL and NATS. Default: the system's certificate authorities.
+   */
   readonly tlsCa?: string;
   /** The path of this process's PEM certificate, followed by any intermediates, for mutual TLS. It requires `tlsKey`. */
   readonly tlsCert?: string;
@@ -33,7 +36,7 @@ const RULES: OptionRules<SecurityOptions> = {
   natsCreds: is.path,
   natsNkey: is.path,
   joinToken: is.string,
-  keySource: is.string, // validated elsewhere without quoting it, since it may be a key that was pasted here by mistake
+  keySource: is.string, // checked elsewhere: an error here would quote the value, which may be a pasted key
   encrypt: is.oneOf('all', 'fields'),
 };
 

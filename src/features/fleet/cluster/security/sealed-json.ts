@@ -22,7 +22,8 @@ export function sealWhole(json: string, seal: (text: string) => string): string 
 /** Returns a function that encrypts the value of every property with one of these names, at any depth. */
 export function fieldSealer(names: readonly string[], seal: (text: string) => string): (json: string) => string {
   const keys = new Set(names.map((name) => JSON.stringify(name)));
-  // In JSON that is nested inside a string, a property name is followed by an escaped quote.
+  // In JSON that is nested inside a string, a property name is followed by an escaped quote, so these patterns are a name plus a
+  // backslash.
   const nested = [...keys].map((key) => `${key.slice(1, -1)}\\`);
   const markers = [PREFIX, ...keys, ...nested];
   const sealFields = (json: string): string => {
@@ -33,7 +34,8 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
       const text = json.slice(start, end);
       const isField = json[end] === ':' && keys.has(text);
       if (isField) [start, end] = [end + 1, valueEnd(json, end + 1)];
-      // A user's string that looks like ciphertext is encrypted too, so that decryption restores it unchanged.
+      // Encrypt the whole value if it belongs to a listed field. Also encrypt a user's string that looks like ciphertext, so that
+      // decryption restores it unchanged.
       const isWhole = isField || text.includes(PREFIX);
       if (isWhole || nested.some((name) => text.includes(name))) {
         const inner = isWhole ? null : jsonInside(text);
@@ -49,6 +51,7 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
   return sealFields;
 }
 
+/** Replaces every sealed value in JSON text with its original. `open` decrypts one base 64 value. */
 export function openSealed(json: string, open: (base64: string) => string): string {
   if (!json.includes(PREFIX)) return json;
   let [result, copied] = ['', 0];
@@ -67,8 +70,8 @@ export function openSealed(json: string, open: (base64: string) => string): stri
 }
 
 /**
- * Returns the JSON text inside a string literal, or null unless both are formatted as `JSON.stringify` would format them. The
- * scan relies on there being no white space.
+ * Returns the JSON text inside a string literal. Returns null unless both the literal and the JSON in it are formatted as
+ * `JSON.stringify` would format them, because `sealFields` relies on there being no white space.
  */
 function jsonInside(literal: string): string | null {
   try {

@@ -49,7 +49,8 @@ export function migrateSecurity(database: Database): Promise<void> {
 
 /**
  * Runs `change` in a transaction that locks the fleet's row, so that admissions, revocations and key changes happen one at a
- * time. `change` must not wait for Vault, because PostgreSQL ends a transaction that stays idle.
+ * time. `change` must not wait for an outside service, such as a key server, because PostgreSQL ends a transaction that stays
+ * idle.
  */
 export async function changeSecurity<T>(
   database: Database,
@@ -69,7 +70,10 @@ export async function changeSecurity<T>(
   });
 }
 
-/** Deletes the key of NATS messages. The next member that reads the key creates a new one, so this needs no master key. */
+/**
+ * Deletes the key that encrypts messages between nodes. The next node that needs the key creates a new one, so the caller can
+ * force a replacement without having the fleet's master key.
+ */
 export async function dropMessageKey(database: Queryable, fleet: string): Promise<void> {
   await database.query('UPDATE skein.security_fleet SET message_key = NULL WHERE fleet = $1', [fleet]);
 }
