@@ -37,6 +37,7 @@ export function startUsers(
     });
   const rejectAsDown = (): Promise<never> =>
     Promise.reject(new Error('it is down, and erases its own files when it next starts'));
+  // The holders as of now. The task of a dead node is rejected.
   const holders = async (): Promise<Holders> => ({
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({

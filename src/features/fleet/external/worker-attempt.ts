@@ -3,9 +3,9 @@
  * lines in order. A line is either a notification (`emit`, `done`, ...) or a request (`step`, `sleep`, `call`, ...). A request
  * starts the corresponding *operation* on the handler's context, and is answered with a `reply` line.
  *
- * A worker marks a request as `sequential` if it is made in the same order in every replay. A *concurrent* worker keeps running
- * other branches of its handler while it has unanswered requests. The flow engine *suspends* an attempt that is only waiting, and
- * later replays it.
+ * A worker marks a request as `sequential` if a replay can identify it by its position in the handler instead of by its name. A
+ * *concurrent* worker keeps running other branches of its handler while it has unanswered requests. The flow engine *suspends* an
+ * attempt that is only waiting, and later replays it.
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';

@@ -1,7 +1,9 @@
 /**
- * Verifies a message proof, the output of `skein proof`, offline. It checks the signed checkpoints, the Merkle inclusion of each
- * ledger entry, the digests of the commits, and the signed reports of the mesh's sectors (one per node) on what their members
- * did.
+ * Verifies a message proof, the output of `skein proof`, offline. A proof is a chain of evidence:
+ * - A signed checkpoint and a Merkle path prove that an entry is in a ledger.
+ * - Some entries hold the digest of a commit. The digest covers salted hashes of the commit's *parts* (its inputs and writes), so
+ * a proof can reveal some parts and give only the hashes of the others.
+ * - Separately, each node of the mesh (a sector) signs reports on what its members did.
  */
 import { hash } from 'node:crypto';
 import { equalBytes, type Json, errorMessage } from '../../../core/kernel/index.ts';
@@ -26,6 +28,10 @@ export interface ProvedFact {
   readonly value: Json;
 }
 
+/**
+ * If the proof is valid (`sound`), the `facts` that it proves and the messages that agents `sent`. Otherwise `finding` says what
+ * is wrong.
+ */
 export type ProofVerdict =
   | {
       readonly sound: true;
@@ -85,8 +91,8 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
 }
 
 /**
- * Returns the shard that the proof claims to be from, after checking the signer against it. A key is named after its ledger, and
- * a shard's ledger after a hash of the shard's name.
+ * Returns the name of the shard that the proof claims to be from, or null if it claims none. Throws unless that shard is the
+ * signer. The signer's key name contains its ledger's realm and host id, and a shard's host id is a hash of the shard's name.
  */
 function verifiedShardName({ shard }: MessageProof, signer: string): string | null {
   if (shard === undefined) return null;
@@ -96,8 +102,8 @@ function verifiedShardName({ shard }: MessageProof, signer: string): string | nu
 }
 
 /**
- * Verifies a sector's report and returns its messages, or null if its key is not trusted. A node has one key, which appears under
- * the name of each ledger that it has signed.
+ * Verifies a sector's report and returns its messages, or null if its key is not trusted. Keys are compared by their bytes,
+ * because a node's single key is listed under the name of each ledger that the node has signed.
  */
 function openReport({ text, key, signature }: SignedReport, keys: readonly NoteKey[]): SentMessage[] | null {
   const [claimed] = readKeys(key);
@@ -115,6 +121,7 @@ interface OpenedEntry {
   readonly body: Json;
 }
 
+/** Verifies that an entry is in a ledger whose checkpoint one of `keys` has signed, and adds that key to `signers`. */
 function openEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<string>): OpenedEntry {
   const bytes = (text: string): Buffer => Buffer.from(text, 'hex');
   const [{ index }, header] = [proof, decodeLedgerHeader(bytes(proof.header))];
@@ -140,6 +147,10 @@ function parseEntryBody(bytes: Buffer): Json {
   }
 }
 
+/**
+ * Verifies that a commit's parts match the digest in its ledger entry, and returns the revealed ones. A revealed part is
+ * `[salt, text]`, and a hidden part is its hash.
+ */
 function verifyCommitParts(
   { header: { index, kind, time }, body }: OpenedEntry,
   parts: MessageProof['commits'][number]['parts'],

@@ -23,8 +23,8 @@ export interface SentMessage {
   readonly time: number;
   readonly agent: string;
   /**
-   * A `reply` is the result of the message `id`, returned to another partition. An `outcome` or `answer` is that of a mesh
-   * member, in the action or gather `id`.
+   * A `message` is an emitted or sent message. A `reply` is the result of the message `id`, returned to another partition. An
+   * `outcome` is what a mesh member did in the action `id`, and an `answer` is what it replied in the gather `id`.
    */
   readonly kind: 'message' | 'reply' | SectorReport['kind'];
   readonly id: string;
@@ -40,8 +40,8 @@ export interface SentMessage {
 }
 
 /**
- * Matches an agent's address, and captures its host and its name. A record that is sent to another partition writes `.` for its
- * own host.
+ * Matches an agent's address, and captures its host id and its name. In a record that is sent to another partition, `.` stands
+ * for the sending host.
  */
 const AGENT_ADDRESS = /^(?:\.|host:[^/]+\/([0-9a-f]{12}))\/flow\/(.+)$/;
 
@@ -61,10 +61,16 @@ export function reportedMessages({ time, kind, id, type, salt, members }: Sector
   });
 }
 
+/** Whether a member's reported answer, of which a proof has only a salted hash, equals `answer`. */
 export function matchesAnswer({ kind, data }: SentMessage, answer: Json): boolean {
   return kind === 'answer' && answerHash(asFields(data)['salt'] as string, answer) === asFields(data)['sha256'];
 }
 
+/**
+ * Returns the message that a record shows its own host to have sent, or null. Four tables hold messages: `peer-outbox` (to
+ * another shard), `outbound` (to another partition), `payload` (queued for an agent) and `output` (the output log). The key of a
+ * reply is `<agent>/<message id>`, and an id has 32 characters.
+ */
 function sentMessageInRecord({ host, shard, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
   if (table === 'peer-outbox' && shard !== null && value !== null) {
     const { id, type, data, audience: to } = asFields(value)['envelope'] as unknown as Envelope;
@@ -82,7 +88,8 @@ function sentMessageInRecord({ host, shard, signer: signedBy, time, table, key, 
   if (typeof id !== 'string' || typeof type !== 'string' || typeof source !== 'string') return null;
   const [, sourceHost = host, agent] = AGENT_ADDRESS.exec(source) ?? [];
   if (agent === undefined) return null;
-  // A receiver puts its own address into the source, but a generated id still begins with the host that created the message.
+  // Exclude the copies that a receiver has stored. `source` alone does not reveal them, because a receiver writes its own host
+  // there. A generated message id, however, always begins with the id of the host that created the message.
   const isOriginal = sourceHost === host && (table === 'outbound' || id.startsWith(host));
   return isOriginal ? { time, agent, kind: 'message', id, type, data, signedBy, toPartitions } : null;
 }

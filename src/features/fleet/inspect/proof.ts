@@ -1,6 +1,9 @@
 /**
  * Implements `skein proof`: exports the history of one input message, with the Merkle proofs that link it to signed ledger
  * checkpoints. docs/reference/ledger.md describes the format.
+ *
+ * The ledger holds a digest of each commit, computed from salted hashes of the commit's *parts* (its inputs and writes). A proof
+ * can therefore reveal the parts about this message, and give only the hashes of the others.
  */
 /* oxlint-disable no-await-in-loop -- one read at a time */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,11 +31,14 @@ export interface MessageProof {
   readonly keys: string[];
   /** The ledger entries about the messages. */
   readonly entries: EntryProof[];
-  /** The commits that involve the messages. Each part is a salt and a text, or only a hash if it is about another message. */
+  /**
+   * The commits that involve the messages, each with the ledger entry that has its digest. A revealed part is a salt and a text,
+   * and a hidden part is a hash.
+   */
   readonly commits: { readonly entry: EntryProof; readonly parts: readonly (string | readonly [salt: string, text: string])[] }[];
   /** Signed reports of what the mesh's members answered or did. */
   readonly reports: SignedReport[];
-  /** The name of the shard whose commits these are. Its ledger's origin confirms it. */
+  /** The name of the shard whose commits these are. A verifier checks it against the name of the signed ledger. */
   readonly shard?: string;
   /** Large payloads by their SHA-256, in base 64. */
   readonly blobs: Record<string, string>;
@@ -88,8 +94,8 @@ async function addPartition(
 }
 
 /**
- * Adds the signed reports on the mesh operations that have one of these keys or were started by one of these messages. Returns
- * false if there are none.
+ * Adds the reports that nodes have signed on what their members did in mesh operations. It selects the operations whose key, or
+ * whose calling message's id, is in `keys`. Returns false if there are none.
  */
 async function addReports(proof: MessageProof, { partitions }: FleetSource, keys: ReadonlySet<string>): Promise<boolean> {
   let isFound = false;
@@ -100,7 +106,8 @@ async function addReports(proof: MessageProof, { partitions }: FleetSource, keys
       if (key === undefined || !(keys.has(key) || keys.has(caller!))) continue;
       isFound = true;
       const blob = { sha256: Buffer.from(digest!, 'base64').toString('hex'), bytes: Number(bytes) };
-      // Try every partition's blobs, because a partition in a region may use another database than the one that has the report.
+      // The report is a blob. Try every partition's blob store, because the partitions of different regions use different
+      // databases.
       const read = await partitions
         .reduce((last, { blobs }) => last.catch(() => blobs.get(blob)), partition.blobs.get(blob))
         .catch(errorMessage);
@@ -112,6 +119,7 @@ async function addReports(proof: MessageProof, { partitions }: FleetSource, keys
   return isFound;
 }
 
+/** Adds the commits of these journal rows to the proof, revealing only the parts that `isShown` selects. */
 export async function addCommits(
   proof: MessageProof,
   partition: PartitionReader,
@@ -141,7 +149,7 @@ export async function addCommits(
 }
 
 /**
- * Whether the content may include an agent's state. That is left out of a proof, since it may contain data from other messages.
+ * Whether a part may include an agent's state. Such parts are not revealed, since the state may contain data from other messages.
  */
 function mayHoldState(content: JournalPartContent): boolean {
   if ('write' in content) return content.write.table === 'activity';
@@ -153,6 +161,7 @@ function mayHoldState(content: JournalPartContent): boolean {
   return (state ?? outcome?.value?.state) != null;
 }
 
+/** Returns all journal inputs and ledger entries of a partition that mention one of the keys. */
 async function readAllMentions({ history }: PartitionReader, keys: readonly string[]): Promise<Omit<MentionsPage, 'cursor'>> {
   const pages: MentionsPage[] = [];
   while (keys.length > 0 && pages.at(-1)?.cursor !== null)
@@ -160,6 +169,7 @@ async function readAllMentions({ history }: PartitionReader, keys: readonly stri
   return { inputs: pages.flatMap(({ inputs }) => inputs), entries: pages.flatMap(({ entries }) => entries) };
 }
 
+/** Returns the inclusion proof of a ledger entry, waiting until a signed checkpoint covers the entry. */
 async function signedProof(partition: PartitionReader, index: number): Promise<EntryProof> {
   for (const until = performance.now() + SIGNED_WITHIN_MS; performance.now() < until; await sleep(POLL_MS)) {
     const proof = await partition.prove(index);

@@ -17,11 +17,11 @@ export interface RetryPlan {
 const NAMES_MAX = 12;
 
 /**
- * Plans a retry. `host` names the dead letter's ledger. `from` is the step to restart from, the empty string for the beginning,
- * or undefined to continue.
+ * Plans a retry. `host` is the name of the ledger that recorded the dead letter. `from` is the name of the step to restart from,
+ * the empty string to restart from the beginning, or undefined to continue after the finished steps.
  *
- * Returns null if the dead letter did not come from a handler of a fleet or flow, and a string with the reason if it cannot be
- * retried from `from`.
+ * Returns null if the dead letter did not come from a handler of a fleet or flow. Returns a string with the reason if it cannot
+ * be retried from `from`.
  */
 export async function planRetry(
   open: () => Promise<FleetSource | null>,
@@ -35,6 +35,10 @@ export async function planRetry(
   return from === undefined || from === '' ? null : `${letter.key} has no steps`;
 }
 
+/**
+ * Computes the plan from the stored steps. A dead letter has `resume` only if its steps were kept. `isCompensating` means that
+ * the cancelled handler was running its undo actions, and `isMismatch` that the stored steps did not match the handler's code.
+ */
 async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: string | undefined): Promise<RetryPlan | string> {
   const { resume, key } = letter;
   if (resume === undefined) {

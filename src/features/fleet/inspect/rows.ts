@@ -9,7 +9,10 @@ import {
   TOOL_AGENT,
 } from '../../flow/core/index.ts';
 
-/** In order of precedence: an input has the first of these states that any of its items has. */
+/**
+ * The states of an unfinished item, in order of precedence. One input can cause several items, and its own state is the first in
+ * this list that any of them has.
+ */
 export const OPEN_STATES = ['approval', 'running', 'waiting', 'queued'] as const;
 const FINAL_STATES = ['completed', 'failed', 'cancelled'] as const;
 export type MessageState = (typeof OPEN_STATES)[number] | (typeof FINAL_STATES)[number];
@@ -28,7 +31,7 @@ export interface MessageRow {
 
 /** Returns null for an item that is only a placeholder for one in another partition. */
 export function toMessageRow(key: string, value: Json): MessageRow | null {
-  // Record version 1 kept the message in the item.
+  // In version 1 of the record format, the item contains the whole `message`.
   const { agent, type, message, at, wait, running, remote, tries, delayed } = value as unknown as ItemRecord & {
     message?: FlowMessage;
   };
@@ -43,8 +46,8 @@ export function isFinal(state: string): boolean {
 }
 
 /**
- * Whether a row appears in listings. Work of the system agents is hidden unless it needs a person's attention, or is a request
- * for bids.
+ * Whether a row appears in listings. The items of Skein's built-in system agents are hidden, unless they have failed, wait for
+ * approval, or are requests that shards bid for (`BROKER_AGENT`).
  */
 export function isListed({ agent, state }: Pick<MessageRow, 'agent' | 'state'>): boolean {
   return (

@@ -6,6 +6,10 @@ import * as flow from '../../flow/core/index.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 
+/**
+ * The cumulative counters of a sample: completed messages, failed attempts, dead letters, tokens, and cost in billionths of a
+ * dollar.
+ */
 const FIELDS = ['done', 'failed', 'given_up', 'tokens', 'nanoUsd'] as const;
 
 export type SeriesRange = flow.SeriesRange;
@@ -53,14 +57,17 @@ export async function readSeries(
   };
 }
 
-/** Returns what each agent did in each interval, as differences between samples. Work before `since` may have no samples. */
+/**
+ * Returns what each agent (or just the agent `only`) did in each interval, as differences between consecutive samples. The last
+ * interval is the difference to the current counters. Work before `since` was done by a release that took no samples.
+ */
 async function readChanges(
   partition: PartitionReader,
   range: flow.SeriesRange,
   now: number,
   only: string | undefined,
 ): Promise<{ readonly changes: flow.Sample[]; readonly since: number }> {
-  // Read the samples before the totals, so that no sample is newer than they are.
+  // Read the samples before the current counters, so that no sample is newer than the counters.
   const stored = await readTable<flow.Sample>(
     partition,
     flow.SAMPLE_TABLE,
@@ -72,6 +79,8 @@ async function readChanges(
   const seriesHead = (agent: string): flow.SeriesHead | undefined => heads.get(agent) as flow.SeriesHead | undefined;
   const changes = [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
+    // An agent's current latency histogram is stored in two records: its series head, and a smaller one with the recent
+    // additions.
     const latency = [...seriesHead(agent)!.latency, ...(heads.get(`${agent}/recent`) as flow.Histogram)];
     const current = { ...samples.at(-1)!, ...counts.get(agent), ...accounts.get(agent)?.total, latency };
     return samples.map((sample, index) => difference(samples[index + 1] ?? current, sample));

@@ -38,7 +38,7 @@ export interface PartitionReader {
   decrypt(text: string): string;
   readonly cipher: StoreCipher | null;
   prove(index: number): Promise<EntryProof | null>;
-  /** The public keys that have signed its checkpoints, as lines of `host.pub`. */
+  /** The public keys that have signed the ledger's checkpoints, each as one line of text. */
   keys(): Promise<readonly string[]>;
   /** Opens its message search index, which the caller must close. */
   openSearch(): SearchTables;
@@ -50,7 +50,10 @@ export interface FleetSource {
   readonly unread: readonly string[];
 }
 
-/** The stored description of a flow and its agents. If an earlier release last opened the flow, it has only the names. */
+/**
+ * The stored description of a flow: its agents and the types of their contracts. If an earlier release last opened the flow, only
+ * the names of the flow and its agents are present.
+ */
 export interface StoredOutline {
   readonly name: string;
   readonly agents: readonly ({
@@ -60,7 +63,7 @@ export interface StoredOutline {
   readonly inputs?: readonly string[];
   readonly outputs?: readonly string[];
   readonly encrypted?: readonly string[];
-  /** By contract type: the field that names the user. */
+  /** By contract type: the field of the data that holds the end user's id. */
   readonly users?: Readonly<Record<string, string>>;
   readonly isFleet?: boolean;
 }

@@ -24,8 +24,8 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const records = await partition.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix, after, limit: PAGE });
       const page = Map.groupBy(records, (record) => record.key.slice(agent.length + 1, record.key.lastIndexOf('\n')));
-      // A state can span several records, which must come from one read. A full page therefore leaves its last state to the next
-      // page.
+      // A state can span several records, which must all come from one read to be consistent. The last state of a full page may
+      // be incomplete, so it is read again with the next page.
       const whole = [...page].slice(0, records.length === PAGE ? -1 : undefined);
       for (const [encodedKey, parts] of whole)
         owners.set(

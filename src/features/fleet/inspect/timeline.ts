@@ -43,7 +43,7 @@ export interface MessageHistory extends MessageLabels {
       resumes: boolean;
       /** The id of the step or attempt that failed, which may be in an agent that this one called. */
       event: string | null;
-      /** Whether its caller is a dead letter too. Retrying the caller continues both. */
+      /** Whether the message that called this one is a dead letter too. Retrying that caller continues both. */
       callee: boolean;
     }
   >[];
@@ -54,7 +54,13 @@ export interface MessageHistory extends MessageLabels {
   readonly notes: readonly string[];
 }
 
-/** `subject` is a message id, a correlation id or an idempotency key. Returns null if the fleet has no record of it. */
+/**
+ * Builds the history of `subject`, which is a message id, a correlation id or an idempotency key. Returns null if the fleet has
+ * no record of it.
+ *
+ * `Facts` collects the past from the journals and ledgers, and `Timeline` turns it into events. The partitions' current records
+ * then tell which items are still open, and which dead letters remain.
+ */
 export async function readHistory(source: FleetSource, outline: StoredOutline, subject: string): Promise<MessageHistory | null> {
   const facts = new Facts(source);
   await facts.follow(subject, [OUTPUT_AGENT, ...outline.agents.map(({ name }) => name)]);
@@ -81,7 +87,8 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const open = stored.flatMap(({ items }) => items.flatMap(({ key, value }) => toMessageRow(key, value) ?? []));
   const isOpen = ({ agent, message }: TimelineEvent): boolean => open.some((row) => row.id === message && row.agent === agent);
   const isCancelled = events.some(({ kind }) => kind === 'cancel');
-  // When a caller ends, its open calls are withdrawn without a record, so a call that is no longer open counts as ended.
+  // When a caller ends, the messages of its open calls are withdrawn without a history entry. So a message that a call sent
+  // counts as ended once it has no stored item.
   const calls = new Set(events.flatMap(({ kind, message, name }) => (kind === 'call' ? [`${message} ${name}`] : [])));
   const isCall = (id: string): boolean => {
     const { causation, type } = facts.messages.get(id)?.message ?? {};
@@ -93,12 +100,15 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const letters = stored.flatMap((one) =>
     one.letters.map(({ value }) => ({ ledger: one.ledger, letter: value as unknown as DeadLetter })),
   );
+  // The item that called a dead letter's message, and (next line) the dead letter's own item. `resume` names the failed message
+  // and step.
   const callerItemKey = ({ resume }: DeadLetter): string | undefined => facts.callers.get(resume?.message ?? '')?.key;
   const letterItemKey = ({ audience, resume }: DeadLetter): string => `${basename(audience)}/${resume?.message}`;
   const failures = Map.groupBy(
     events.filter(({ status }) => status === 'failed'),
     ({ agent, message }) => `${agent}/${message}`,
   );
+  // Finds the event that caused a dead letter. If the failed step was a call, it follows the call into the callee's dead letter.
   const findFailedEvent = (letter: DeadLetter): TimelineEvent | undefined => {
     const own = failures.get(letterItemKey(letter)) ?? [];
     const step = own.findLast(({ name, position }) => position !== undefined && name === letter.resume?.step);
@@ -117,9 +127,10 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
   const prunedBefore = Math.max(...stored.map((one) => one.prunedBefore));
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
-  // An unfinished message with no stored item still counts as running. It may be in transit between two partitions, or have
-  // advanced since the history was read.
+  // A message that has not ended but has no stored item still counts as running. It may be in transit between two partitions, or
+  // have advanced since the history was read.
   const isMoving = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
+  // The input has failed if a dead letter remains, or if one was removed without being resumed or sent again.
   const hasFailed =
     [...facts.letters.keys()].some((key) => !resumed.has(key) && !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;
   const final = isMoving ? 'running' : hasFailed ? 'failed' : isCancelled ? 'cancelled' : 'completed';

@@ -1,6 +1,10 @@
 /**
  * Explains why a fleet's unfinished messages are not running: what they wait for, until when, or behind which other messages. It
- * needs only committed records. An item is one message at one agent.
+ * needs only committed records.
+ *
+ * An *item* is one message at one agent. An item can be stopped by an outage (a halt, or a fleet that is down), wait in its
+ * handler, be held back before it enters its agent's queue, or wait in that queue because of a limit. The fleet's `outline` is
+ * its stored description, which includes the agents' limits.
  */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
@@ -76,6 +80,7 @@ class WaitReader {
     this.#fleet = fleet;
   }
 
+  /** Returns every reason why the item is not making progress. */
   async causes(item: OpenItem): Promise<Cause[]> {
     const { running, wait } = item.record;
     const outages = this.#outages(item);
@@ -101,7 +106,10 @@ class WaitReader {
     return causes;
   }
 
-  /** The operations that the item's handler has started and is waiting for. */
+  /**
+   * The sleeps, signal waits and calls that the item's handler is waiting for. A wait with `isPause` is a step that will run
+   * again: at `until` for a retry or, without `until`, once a budget has room.
+   */
   async #operations(item: OpenItem): Promise<Cause[]> {
     const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
     const causes = [...stored.values()].map(({ kind, name, until, isPause, reserve }): Cause => {
@@ -119,7 +127,11 @@ class WaitReader {
     return causes;
   }
 
-  /** Why the item is held back from its agent's queue, or null if it is in the queue. */
+  /**
+   * Why the item is held back from its agent's queue, or null if it is in the queue. In the record, `from` is the earliest time
+   * at which the item may start, `delayed.since` is set for a debounced message, and `unlisted` counts failed attempts that
+   * `tries` no longer lists.
+   */
   #held(item: OpenItem): Cause | null {
     const { delayed, deferred, from: until, wait, tries, unlisted = 0 } = item.record;
     if (delayed?.since !== undefined)
@@ -136,7 +148,10 @@ class WaitReader {
     return { kind: 'retry', until, reason: `Waits to retry after ${pluralize(tries.length + unlisted, 'failed attempt')}` };
   }
 
-  /** The first limit that keeps the item in the queue. */
+  /**
+   * The first limit that keeps the item in the queue. The limits are checked in this order: earlier messages with its ordering
+   * key, per-key limits, budgets, the circuit breaker, backpressure, concurrency and the rate limit.
+   */
   async #queued(item: OpenItem): Promise<Cause> {
     const { record, partition } = item;
     const { agent } = record;
@@ -151,6 +166,7 @@ class WaitReader {
       return { kind: 'key', behind: earlier, reason: `Waits behind ${pluralize(earlier.length, 'earlier message')}${why}` };
     }
     if (record.permit === 'asked') return this.#keyLimit(item, others);
+    // An agent pauses while the queue of an agent that receives its messages (`downstream`) is full.
     const blocked = this.#budget(item) ?? this.#breaker(item) ?? this.#backpressure(agent);
     if (blocked !== null) return blocked;
     const running = others.filter((one) => one.record.running);
@@ -171,6 +187,10 @@ class WaitReader {
     return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${place}` };
   }
 
+  /**
+   * Explains a wait for the agent's `perKey` limits, which apply separately to each value (`limitKey`) of a field, by default the
+   * user. An item's `permit` is `asked` while it waits for these limits, and `granted` once it has passed them.
+   */
   async #keyLimit({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
     const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
     const behind = others.filter(({ record }) => record.limitKey === limitKey && record.permit === 'granted');
@@ -215,6 +235,7 @@ class WaitReader {
     return null;
   }
 
+  /** Describes the wait for a budget, and when its next window begins. */
   #renewal(what: string, { usd, tokens, perMs }: flow.Budget): Pick<Wait, 'reason' | 'until'> {
     const limit = [usd != null && `$${usd}`, tokens != null && pluralize(tokens, 'token')].filter(Boolean).join(' and ');
     const reason = `Waits for room in ${what}, ${limit}`;

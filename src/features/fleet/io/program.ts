@@ -34,6 +34,7 @@ export class Program {
   #hasExited = false;
 
   constructor({ argv, cwd, env }: ProgramSpec, onOutput: (chunk: Buffer) => void) {
+    // `spawnWatched` registers the group with a helper process, which kills it if this process dies.
     const child = spawnWatched(() => spawn(argv[0]!, argv.slice(1), { cwd, env: { ...process.env, ...env }, detached: true }));
     this.#child = child;
     let stderr = Buffer.alloc(0);

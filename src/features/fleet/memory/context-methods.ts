@@ -1,7 +1,9 @@
 /**
- * Implements `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget` for a fleet's handlers, on top of any `RecallStore`. A
- * recall is a durable step that stores only the ids of the memories. A learn is committed with its handler, and then applied by
- * the system agent `skein-memory`.
+ * Implements `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget` for a fleet's handlers, on top of any `RecallStore`.
+ *
+ * A recall is a durable step that stores only the ids of the entries that it found. `ctx.learn` works in three stages. The
+ * request is saved in `RecallStore.pending`. A `Learn` message with the request's key is committed when the handler completes.
+ * The system agent `skein-memory` then writes the entry to the memory store.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
@@ -24,7 +26,9 @@ export interface Caller {
   readonly signal: AbortSignal;
 }
 
-/** `user` is the hash of the message's user, by which an erasure finds the request. */
+/**
+ * A stored request of `ctx.learn`. `user` is the hash of the id of the message's end user, by which an erasure finds the request.
+ */
 export type PendingLearn = memory.LearnRequest & { readonly user?: string };
 
 /** A fleet's memory. An error is retried unless it is a `NonRetryableError`. */
@@ -32,17 +36,19 @@ export interface RecallStore {
   /** The ids of the best matches, best first. */
   search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]>;
   /**
-   * Returns a memory, or null once it is erased. It is synchronous, so that a replaying handler reaches its next stored step
+   * Returns an entry, or null once it is erased. It is synchronous, so that a replaying handler reaches its next stored step
    * without a pause.
    */
   read(id: string): memory.EngramRecord | null;
   /** For a replica in a cluster: fetches what other nodes have learned. */
   catchUp?(signal: AbortSignal): Promise<void>;
-  /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
+  /**
+   * Stores an entry once per idempotency key, and returns its id. `since` is the time at which the handler committed the request.
+   */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
-  /** Revises a memory, or erases it if `revision` is null. Returns false if the caller cannot see such a memory. */
+  /** Revises an entry, or erases it if `revision` is null. Returns false if the caller cannot see such an entry. */
   change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
-  /** The store for one agent, which may differ from this one if the agent is placed in a region. */
+  /** The store for one agent. It differs from this store if the agent runs in a region that has its own database. */
   of?(agent: string): RecallStore;
   /** Keeps requests until they are learned, so that their text stays out of the fleet's history. */
   readonly pending: {
@@ -54,8 +60,8 @@ export interface RecallStore {
 }
 
 /**
- * Maps the context of a metered agent (one that reserves budget per step, such as a coding agent) to its memory and the id of its
- * cluster, for the programs that it starts.
+ * Maps a handler's context to the agent's memory store and the id of its cluster. It is filled only for metered agents, such as
+ * coding agents, which pass both on to the programs that they start.
  */
 export const fleetMemories: WeakMap<
   object,
@@ -67,8 +73,8 @@ const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'stora
 export const MEMORY_AGENT = 'skein-memory';
 
 /**
- * The message that `ctx.learn` emits. The memory has its own store, so this message acts as a transactional outbox between the
- * two.
+ * The message that `ctx.learn` emits. The memory and the fleet have separate stores, which cannot commit together, so this
+ * message acts as a transactional outbox between them.
  */
 export const Learn: Contract<{ author: string; key: string }> = defineContract(
   'skein.intent.learn.v1',
@@ -120,7 +126,8 @@ export function memoryMethods(
     learn(fact) {
       const given = parseArgument(memory.LearnIntent, fact, 'the argument of learn()');
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
-      // The key is the same in a replay, and different for an attempt that learns something else.
+      // The key depends on the request's content. A replay therefore gets the same key, and an attempt that learns something else
+      // gets a different one.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
       ctx.emit(Learn, { author: address, key });
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
@@ -136,7 +143,10 @@ export function memoryMethods(
   };
 }
 
-/** A contested fact lists all its competing values. This removes those that the request's tags have excluded from the results. */
+/**
+ * An entry is `contested` if other entries disagree with it, and its `values` then lists all the competing values. This removes
+ * the values of entries that the request's tags have excluded from `found`.
+ */
 function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.EngramRecord): memory.EngramRecord {
   const isFound = (value: string): boolean => found.some(({ object, text }) => value === text || value === `${object}: ${text}`);
   return record.contested ? { ...record, values: record.values.filter(isFound) } : record;
@@ -170,7 +180,8 @@ export function callerFromContext(
 }
 
 /**
- * Rethrows an error, marking a full disk or a failing store as a storage failure, so that it does not count against the message.
+ * Rethrows an error. A full disk or a failing store is marked as a storage failure, which does not use up one of the message's
+ * attempts.
  */
 function markStorage(error: unknown): never {
   for (let one = error; one instanceof Error; one = one.cause)

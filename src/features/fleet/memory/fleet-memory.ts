@@ -23,8 +23,8 @@ import type { UserMemory } from '../users/node-data.ts';
 /** Memory options for a process that only reads or erases, and so needs no models. */
 export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
 
-const KEY_TRUSTED_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
-/** The default scope of each kind of memory. The memory belongs to one fleet, so `universal` means all of its agents. */
+const KEY_TRUSTED_MS = 12 * 3_600_000; // half of the time for which the memory store remembers an idempotency key
+/** The default scope of each kind of entry. The store belongs to one fleet, so `universal` means all of that fleet's agents. */
 const DEFAULT_SCOPES = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
 /** The memory options of a running fleet, with embedding calls subject to the fleet's halts and budget. */
@@ -130,8 +130,8 @@ export class FleetMemory implements RecallStore, UserMemory {
   }
 
   /**
-   * Waits for consensus on a learned memory. A proposal without a quorum throws a retryable error, and one that has lost becomes
-   * a dead letter.
+   * Waits until the replicas have agreed on a learned entry, which is required only in the `universal` scope. If there is no
+   * quorum yet, it throws a retryable error. If a competing entry has won, it throws a non-retryable one.
    */
   async #awaitConsensus(id: string): Promise<string> {
     const opened = await this.open();
@@ -175,8 +175,8 @@ export class FleetMemory implements RecallStore, UserMemory {
     const { agent, userKey, correlation, idempotencyKey } = caller;
     const request = await given;
     const opened = await this.open();
-    // After a long outage the idempotency key may have expired although the first attempt stored the memory, so look for that
-    // memory first.
+    // After a long outage the idempotency key may have expired, although an earlier attempt stored the entry. To avoid a
+    // duplicate, first look for an entry with the same author, text and owner.
     const isOld = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
     const isOwn = ({ scope }: memory.EngramRecord): boolean =>
       userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);

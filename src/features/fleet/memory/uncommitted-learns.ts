@@ -1,7 +1,10 @@
 /**
- * Garbage-collects the pending requests of `ctx.learn` that will never be learned. A request is stored before its handler
- * commits, so a crash, a timeout or a cancellation can leave one behind, and so can dropping its dead letter. A request is kept
- * while its handler may still commit, or a committed message refers to its key.
+ * Garbage-collects ("sweeps") the pending requests of `ctx.learn` that will never be learned.
+ *
+ * A request is stored under a key before its handler commits. The commit then sends a message with that key to the memory's
+ * agent, which learns the request and removes it. A crash, a timeout or a cancellation can leave a request without such a
+ * message, and so can dropping the message's dead letter. A request is kept while its handler may still commit, or while a
+ * committed message refers to its key.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
@@ -9,7 +12,7 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import { FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE } from '../../flow/core/index.ts';
 import { MEMORY_AGENT, type PendingLearn, type RecallStore } from './context-methods.ts';
 
-const SWEEP_MS = 1000; // the sweep interval while this process has stored requests whose fate is still open
+const SWEEP_MS = 1000; // the sweep interval while requests that this process stored may still be committed
 /** The interval of a full sweep, which also covers the requests of earlier processes. */
 const FULL_SWEEP_MS = 60_000;
 const PAGE = 500;
@@ -18,8 +21,9 @@ type TableRange = readonly [room: string, table: string, prefix: string];
 const IN_TRANSIT: TableRange = [HOST_ACTOR, 'outbox', ''];
 const QUEUE: TableRange = [FLOW_ACTOR, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
 /**
- * The tables in which a committed message can refer to a request. They are read in this order, so that a message that moves
- * between two reads is found by a later one.
+ * The tables in which a committed message can refer to a request. A message moves from the outbox to the queue, perhaps on to the
+ * dead letters, and back when it is retried. The tables are read in that order, so a message that moves between two reads is
+ * found by the later read.
  */
 const REFERRING_TABLES: readonly TableRange[] = [IN_TRANSIT, QUEUE, [HOST_ACTOR, DEAD_TABLE, ''], IN_TRANSIT, QUEUE];
 
@@ -51,8 +55,8 @@ export interface PartitionMemory extends RecallStore {
 export class SweptRequests {
   readonly #store: RequestStore;
   /**
-   * By request key: the item (`<agent>/<message id>`) whose handler stored it in this process. While that item is open, the
-   * request may still commit.
+   * By request key: the item (a message at an agent, `<agent>/<message id>`) whose handler stored the request in this process.
+   * While that item is unfinished, the request may still be committed.
    */
   readonly #origins = new Map<string, { readonly item: string; isStored: boolean }>();
   #discarding: Promise<unknown> = Promise.resolve();
@@ -84,8 +88,8 @@ export class SweptRequests {
   }
 
   /**
-   * Sweeps now, and then periodically until the partition stops. A request that an earlier process stored and did not commit will
-   * never be committed.
+   * Sweeps now, and then periodically until the partition stops. The requests of earlier processes need no `#origins`, because
+   * their handlers can no longer commit.
    */
   async sweep(partition: SweptPartition): Promise<void> {
     const { stopping } = partition;
@@ -97,7 +101,7 @@ export class SweptRequests {
         await this.#sweepOnce(partition, isFull);
         if (isFull) fullAt = performance.now() + FULL_SWEEP_MS;
       } catch {
-        // The next round tries again. Until then, an erasure reports the requests that remain.
+        // The next round tries again.
       }
       if (this.#origins.size === 0) {
         const put = new AbortController();
@@ -108,6 +112,10 @@ export class SweptRequests {
     }
   }
 
+  /**
+   * Discards the requests whose item has ended and that no committed message refers to. A request that was stored again during
+   * the sweep is kept. Unless `isFull`, only the requests that this process stored are considered.
+   */
   async #sweepOnce({ host, isHeld }: SweptPartition, isFull: boolean): Promise<void> {
     const origins = new Map([...this.#origins].filter(([, { isStored }]) => isStored));
     if (!isFull && origins.size === 0) return;
@@ -132,6 +140,7 @@ export class SweptRequests {
   }
 }
 
+/** Returns every string in the referring tables that looks like a request key (64 hex digits). */
 async function committedKeys(host: SweptPartition['host']): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   for (const [actor, table, prefix] of REFERRING_TABLES)

@@ -27,7 +27,7 @@ export class MeshAccounts {
   readonly #warn: (detail: string) => void;
   readonly #place: ReportPlace;
   readonly #writes = new Cleanups();
-  /** By the id of each open gather: why it may make no more calls, or null if it may. */
+  /** For each open gather, by id: the reason why it may make no more calls, or null while it may. */
   readonly #refusals = new Map<string, string | null>();
   /** The actions that have an open span. A waiting client repeats its request, which must not start a second span. */
   readonly #traced = new Set<string>();
@@ -56,7 +56,10 @@ export class MeshAccounts {
     );
   }
 
-  /** Describes the exhausted budget of the operation's caller, or returns null if none is exhausted. */
+  /**
+   * If a handler started the operation and one of that handler's budgets is exhausted, describes that budget. Otherwise returns
+   * null.
+   */
   async findExhausted(id: string): Promise<string | null> {
     return this.#send(id, {});
   }
@@ -95,6 +98,7 @@ export class MeshAccounts {
     return this.#writes.idle();
   }
 
+  /** Traces an action while `acting` is pending, and waits for its spending to be recorded before it returns the result. */
   async observeAct(id: string, type: string, parent: TraceContext | undefined, acting: Promise<ActResult>): Promise<ActResult> {
     const span = this.#traced.has(id) ? null : this.#span('act', id, type, parent);
     if (span !== null) this.#traced.add(id);
@@ -161,7 +165,10 @@ export class MeshAccounts {
     return targets.map((target) => ({ ...target, call: (signal) => call(target, signal) }));
   }
 
-  /** Stores a signed report of what this node's members replied in an operation that has ended. */
+  /**
+   * Signs and stores a report of what this node's members replied in an operation that has ended. `skein proof` exports such
+   * reports.
+   */
   attest(replied: MemberReplies): void {
     if (replied.replies.length === 0) return;
     this.#writes.add(
@@ -200,6 +207,10 @@ export class MeshAccounts {
     }
   }
 
+  /**
+   * Sends a charge (spending, a ledger entry or both) to the flow. It is attributed to the handler that started the operation,
+   * which `id` encodes, or else to the mesh's system agent. Returns the description of a budget that is now exhausted, or null.
+   */
   async #send(id: string, charge: Omit<Charge, 'key'>, idempotencyKey: string = randomUUID()): Promise<string | null> {
     const caller = operationCaller(id);
     const key = this.#fleet.agents.some(({ plan }) => plan.name === caller?.agent)

@@ -1,7 +1,10 @@
 /**
- * Calls the user's `prepare`, `commit` and `abort` functions for a group of mesh members that share them, as the `MemberHost`
- * state machine instructs, and reports the outcomes. T is an action's target time, at which all members commit. The commit path
- * avoids extra work, so that their calls stay close together.
+ * Calls the user's `prepare`, `commit` and `abort` functions for a group of mesh members that share these functions. The
+ * `MemberHost` state machine says what to call and when (`HostEffect`), and this file reports the outcomes back to it
+ * (`HostInput`). T is an action's target time, at which all members commit. The commit path avoids extra work, so that the
+ * members' calls stay close together.
+ *
+ * `forEachWithin` makes the calls, and interrupts one that blocks the process for longer than `spinLimitMs`.
  */
 import { CancelledError, checkArgument, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -21,8 +24,8 @@ export interface RunnerOptions {
   readonly clock: MeshClock;
   readonly spinLimitMs: number;
   /**
-   * Called right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed, and otherwise a function
-   * that gives each member's reason not to, or null.
+   * Called right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed. Otherwise it returns a
+   * function that tells, for a member, why that member must not proceed, or null if it may.
    */
   readonly checkVetoes: (operation: HostOperation) => ((member: string) => string | null) | null;
   readonly report: (input: HostInput) => void;
@@ -31,7 +34,10 @@ export interface RunnerOptions {
   readonly warn: (detail: string) => void;
 }
 
-/** One run of an action, with the state of each member. `staged` caches the members that will commit at T. */
+/**
+ * One run of an action. `seats` has each member's state, by name. `staged` has the members that will commit at T, looked up in
+ * advance so that no time is lost then.
+ */
 interface Run {
   readonly operation: HostOperation;
   readonly payload: unknown;
@@ -102,8 +108,8 @@ export class ActionRunner {
   }
 
   /**
-   * Calls `commit` for all members in one pass at T. Their reports are delayed until `quietUntil`, so that they do not slow down
-   * other commits.
+   * Calls `commit` for all members in one pass at T. The reports are delayed until the time `quietUntil`, so that processing them
+   * takes no CPU from other processes that are still committing.
    */
   #commit(participants: readonly Participant[], quietUntil: number): void {
     const { clock, spinLimitMs } = this.#options;
@@ -157,7 +163,10 @@ export class ActionRunner {
     );
   }
 
-  /** Aborts members. For one whose `prepare` is still running, this is called again when that has ended. */
+  /**
+   * Aborts members. If a member's `prepare` is still running, only its signal is aborted now, and this method is called again
+   * once `prepare` has ended.
+   */
   #abort(participants: readonly Participant[], reason: string): void {
     const { handlers, report, warn } = this.#options;
     const done = ({ run, member }: Participant): void => report({ type: 'aborted', run: run.operation.run, name: member });
@@ -184,7 +193,10 @@ export class ActionRunner {
     this.#abort([...run.seats.values()], reason);
   }
 
-  /** Makes all calls before it processes any result, so that no other work comes between two of them. */
+  /**
+   * Calls `call` for each member, and passes each result or error to `onEnd`. It makes all calls before it processes any result,
+   * so that no other work comes between two calls.
+   */
   #callEach(
     participants: readonly Participant[],
     call: (participant: Participant) => unknown,
@@ -258,7 +270,7 @@ function describeFailure(error: unknown): { readonly reason: string; readonly co
   return { reason: truncateReason(errorMessage(error)), conflict: conflicts.get(error as object) };
 }
 
-/** The errors that `ctx.conflict` has thrown. */
+/** The errors that the user's code has raised with `ctx.conflict`, each with the type of conflict that it reported. */
 const conflicts = new WeakMap<object, ConflictType>();
 
 function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'): never {
@@ -277,7 +289,8 @@ class Participant {
   state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
   prepared: unknown;
   /**
-   * Starts as NaN and not 0. With an integer, V8 would change the layout of every instance at T, when it first gets a fraction.
+   * When `commit` was called. It starts as NaN and not 0: with an integer, V8 would have to change the layout of every instance
+   * at T, when it is first set to a fraction.
    */
   calledAt = Number.NaN;
   /** Whether the report of its commit is still delayed. */

@@ -1,6 +1,9 @@
 /**
- * Runs the instances of one acting agent, an agent that takes part in coordinated actions (prepare, then commit at a target
- * time), in its fleet's process. It joins them as members to the sector, the process's coordinator of the mesh.
+ * Runs the instances of one acting agent in its fleet's process. An acting agent takes part in coordinated actions: it prepares,
+ * and then commits at a target time. Each instance joins the sector, the process's coordinator of the mesh, as a member.
+ *
+ * `MemberHost` is the members' side of the protocol, as a state machine. `Driver` runs it in real time, and `ActionRunner` calls
+ * the agent's functions.
  */
 import { randomUUID } from 'node:crypto';
 import type { Acting } from '../../flow/actions.ts';

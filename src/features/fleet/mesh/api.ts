@@ -29,7 +29,9 @@ export type MeshRequest = { readonly op: 'mesh' } & (
 );
 
 export interface MeshClient extends FleetMesh {
-  /** `act` for a caller that does not have the contract. Only the fleet and its members validate the payload. */
+  /**
+   * Like `act`, for a caller that has only the contract's type. The payload is then validated only by the fleet and its members.
+   */
   actByType(type: string, payload: unknown, options?: ActOptions): Promise<ActResult>;
   cascadeByType(type: string, payload: unknown, options?: CascadeOptions): Promise<CascadeResult>;
 }
@@ -60,6 +62,10 @@ export const CASCADE_RULES: OptionRules<CascadeOptions> = {
   idempotencyKey: is.matching(/^[^\p{C}]{1,190}$/u, '1 to 190 printable characters'),
 };
 
+/**
+ * Builds the API on `send`, which delivers a request to the mesh service. `findExhausted` describes an exhausted budget of the
+ * calling handler, so that a cascade can stop between phases.
+ */
 export function meshFromTransport(
   send: (request: MeshRequest, signal?: AbortSignal) => Promise<unknown>,
   gather: GatherMethod,

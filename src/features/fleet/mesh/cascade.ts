@@ -13,12 +13,16 @@ interface CascadeMesh {
   members(): Promise<readonly MeshMember[]>;
   hasBegun(id: string): Promise<boolean>;
   /**
-   * Describes the exhausted budget of the calling handler, or returns null. Absent for other callers, for whom `act` rejects
-   * instead.
+   * Describes the calling handler's budget if it is exhausted, and otherwise returns null. Absent if the caller is not a handler;
+   * `act` then rejects when the fleet's budget is exhausted.
    */
   readonly findExhausted?: (() => Promise<string | null>) | undefined;
 }
 
+/**
+ * One phase. `quorum` is the share of its invited members that must commit, and `windowMs` is how close to the target time they
+ * must do so.
+ */
 interface Phase {
   readonly name: string;
   readonly quorum: number;
@@ -50,14 +54,18 @@ const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly 
   ],
 };
 
-/** The ids that the phases of a cascade can have, under any strategy. */
+/**
+ * The idempotency keys that the phases of a cascade can have. `priority-first` has the most phases, so this covers every
+ * strategy.
+ */
 export function phaseIds(key: string): string[] {
   return PHASES['priority-first'].map((_, index) => `${key}/phase-${index + 1}`);
 }
 
 /**
- * Runs or resumes a cascade. Members and their classes change over time, so a repeat first reads which members the stored phases
- * invited, and plans only the later phases.
+ * Runs a cascade, or resumes one with the same idempotency key. Members and their classes change over time, so the phases that
+ * have already begun are not planned again. Repeating their `act` returns the stored result, which tells which members they
+ * invited. Only the later phases choose among the current members.
  */
 export async function runCascade(type: string, options: CascadeOptions, mesh: CascadeMesh): Promise<CascadeResult> {
   const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...shared } = options;
@@ -72,14 +80,15 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   const absent = named?.find((name) => !present.has(name));
   if (last < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
-  // A phase invites members by name, and a name is unique only on its node, so reject an ambiguous selection.
+  // A phase invites members by name, but a name is unique only on its node. Reject the selection if its names would also match
+  // members that were not selected.
   if (
     remaining.length > 0 &&
     selectMembers(available, { ...shared, members: remaining.map(({ name }) => name) }).length > remaining.length
   )
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
-  // Members on nodes that did not report. They may have committed, so no later phase invites them.
+  // The members on nodes that an earlier phase could not reach. They may have committed, so no later phase invites them.
   const uncertain = new Set<string>();
   const stopped = (overBudget: string): CascadeResult => ({
     completed: false,
@@ -94,6 +103,8 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   };
   for (const [index, { name, pick, ...own }] of PHASES[strategy].entries()) {
     const members = [...new Set(pick(remaining.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
+    // Skip a phase that the earlier run skipped, or a new phase that has no members. A repeated phase may have none now; `act`
+    // then gets `key` as a placeholder name, since it only returns the stored result.
     if (index <= last ? begun[index] !== true : members.length === 0) continue;
     // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
     const overBudget = index > last && phases.length > 0 ? await mesh.findExhausted?.() : null;

@@ -25,7 +25,10 @@ export interface DurableGather extends HandlerOperation {
   isInterrupted(): boolean;
 }
 
-/** The deterministic message id for a call of a durable gather. `call` is 0, or 1 for the hedged duplicate. */
+/**
+ * The deterministic message id for a call of a durable gather. `call` is 0 for the first call of an agent, and 1 for the
+ * duplicate that a hedged gather sends if the first call is slow.
+ */
 export function callName(gather: string, agent: string, call: number): string {
   return `gather-${sha256Hex(gather).slice(0, 32)}-${agent}-${call}`;
 }
@@ -39,7 +42,8 @@ export function agentTarget(
 ): GatherTarget {
   const to = agent.plan.name;
   let calls = 0;
-  // Each call needs its own idempotency key. Otherwise the contract's idempotency field would merge all calls into one message.
+  // Creates the id and the idempotency key of one call's message. Each call needs its own key. Otherwise a contract that takes
+  // its idempotency key from a field of the data would merge all calls into one message.
   const identity = (): Omit<Input, 'type' | 'value'> => {
     if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}` };
     const { agent: from, user, correlation } = durable;

@@ -41,8 +41,8 @@ export class Cleanups {
 }
 
 /**
- * Opens a session and returns its members as targets. With `isLocal`, these are only the members that have joined through that
- * node.
+ * Opens a session and returns its members as targets. With `isLocal`, the other process lists only the members that have joined
+ * it directly, and not the fleet's agents or the members of other nodes.
  */
 export async function remoteTargets(
   exchange: GatherExchange,

@@ -11,6 +11,11 @@ import type { AnsweredCall, Answerers } from './answerers.ts';
 import { acceptAnswer } from './gather-method.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 
+/**
+ * Returns the targets. Circuit breakers apply only to a gather with a priority, which is when `admission` is present. A half-open
+ * breaker admits only the lead of a cluster, as a probe. `calls` collects the outcomes that update the breakers when the gather
+ * ends.
+ */
 export async function joinedTargets(
   joined: Answerers,
   accounts: MeshAccounts,
@@ -43,7 +48,8 @@ export async function joinedTargets(
 }
 
 /**
- * Checks that the mesh is healthy enough for a gather of this priority, by the same rule as for an action.
+ * Checks that the mesh is healthy enough for a gather of this priority and size. A degraded mesh admits only operations that are
+ * important or small enough.
  *
  * @throws SkeinError with the code `degraded` if it is not.
  */

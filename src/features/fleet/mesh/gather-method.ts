@@ -10,12 +10,12 @@ import { activeTrace } from '../../../platform/tracing/spans.ts';
 /** The type of `mesh.gather`. */
 export interface GatherMethod {
   /**
-   * Sends a request to every member that offers the contract, and collects their answers until a quorum is reached. A missed quorum
-   * is a result, not an error: check `reached`.
+   * Sends a request to every member that offers the contract, and collects their answers until a quorum is reached. A missed
+   * quorum is a result, not an error: check `reached`.
    *
    * @throws InvalidDataError if the payload violates the contract, and InvalidOptionError for an invalid option.
    * @throws SkeinError with the code `no-members` if no member matches, or a named one is missing.
-   * @throws SkeinError with the code `over-budget`, or `degraded` if the mesh's mode does not admit its `priority`.
+   * @throws SkeinError with the code `over-budget`, or `degraded` if the mesh is too unhealthy for a gather of this `priority`.
    * @example
    * const { reached, agreed } = await app.mesh.gather(Vote, { text }, { quorum: { count: 3 }, agreeOn: (vote) => vote.verdict });
    */

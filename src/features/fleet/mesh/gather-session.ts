@@ -17,7 +17,7 @@ export class GatherSession {
   readonly #ended: AbortController;
   /** The calls in flight, by call number. */
   readonly #open = new Map<number, AbortController>();
-  /** The outcomes that the caller has not acknowledged yet. `#read` counts those that it has. */
+  /** The outcomes that the caller has not acknowledged yet. A poll acknowledges outcomes through its `after`. */
   readonly #outcomes: CallOutcome[] = [];
   readonly #unneeded = new CancelledError('the gather no longer needs this answer');
   readonly #expiry = setTimeout(() => this.close(), EXPIRY_MS).unref();

@@ -1,7 +1,9 @@
 /**
- * Runs the gathers (scatter-gather requests) of a fleet's process, and serves the sessions through which clients and other nodes
- * call its members. A gather's targets are the fleet's agents, the members that have joined this process, and those of the other
- * nodes.
+ * Runs the gathers (scatter-gather requests) of a fleet's process. A gather's *targets* are the fleet's agents, the members that
+ * have joined this process with `joinMesh`, and the members that have joined other nodes.
+ *
+ * It also serves *sessions*. A client or another node that runs a gather opens a session here, and calls this process's targets
+ * through it.
  */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -71,6 +73,10 @@ export class FleetGathers {
     return answer;
   }
 
+  /**
+   * Runs a gather that a handler has started with `ctx.gather`. Its `agreeOn` is the name of a field of the answer, or `.` for
+   * the whole answer.
+   */
   run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { id, type, data } = operation;
     const { agreeOn: field, ...options } = operation.options as HandlerGatherOptions;
@@ -89,6 +95,9 @@ export class FleetGathers {
     );
   }
 
+  /**
+   * Cancels the messages that a handler's gather has sent to agents: each agent's first call (0) and its hedged duplicate (1).
+   */
   async abort({ id, type }: HandlerOperation): Promise<void> {
     const [{ callName }, flow] = await Promise.all([import('./gather-agents.ts'), this.#options.flow]);
     const offering = this.#options.agents.filter(({ offers }) => offers.some((one) => one.type === type));
@@ -117,7 +126,10 @@ export class FleetGathers {
     return { address: { session, node: this.#options.cluster?.name ?? null }, members };
   }
 
-  /** Lists the targets of a gather. With `isLocal`, it leaves out the agents and the members of other nodes. */
+  /**
+   * Lists the targets of a gather. With `isLocal`, it lists only the members that have joined this process. `durable` is present
+   * if a handler started the gather. `accounts` checks the budget, and wraps the targets so that their calls are recorded.
+   */
   async #targets(
     original: GatherRequest,
     isLocal: boolean,
@@ -157,8 +169,8 @@ export class FleetGathers {
     const lists = (await live()).map((node) =>
       remoteTargets((asked, signal) => this.#askNode(node, asked, signal), request, true, ended, this.#cleanups).catch(
         async (error: unknown) => {
-          // Skip a node only if it has no members or has died. Leaving out the members of a live node would lower a quorum that
-          // is a share of all members.
+          // Skip a node only if it serves no members or has died. A quorum can be a share of all members, so silently leaving out
+          // a live node's members would lower it.
           const hasNone = error instanceof SkeinError && ['lost', 'closed', 'unsupported'].includes(error.code);
           if (hasNone || (!ended.aborted && !(await live()).includes(node))) return [];
           throw error;

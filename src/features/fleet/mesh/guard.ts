@@ -52,7 +52,10 @@ export class MemberGuard {
     this.#halts = new HaltRegister({ path: join(home, 'halt.db') });
   }
 
-  /** Returns the check for one operation. It reads the halts once, for all members that are checked at this instant. */
+  /**
+   * Returns the function that checks members for one operation. The halts are read once, now, and apply to every member that the
+   * function checks.
+   */
   createVeto(task: MemberTask): Veto {
     const halts = this.#haltsInForce();
     if (typeof halts === 'string') return () => halts;
@@ -85,8 +88,8 @@ export class MemberGuard {
   }
 
   /**
-   * Acknowledges halts that target a joined member (one in another process) to `skein halt`. No host knows of such members, so
-   * none would.
+   * Starts acknowledging the halts that target a joined member, that is, a member in another process. `skein halt` waits for
+   * acknowledgements, which hosts normally give, but no host knows of these members.
    */
   acknowledgeFor(isJoined: (name: string) => boolean): void {
     this.#watch ??= watchHalts(
@@ -95,7 +98,7 @@ export class MemberGuard {
         halt: ({ scope }) =>
           [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
         left: () => [],
-        blind() {}, // `createVeto` detects an unreadable halt log itself
+        blind() {}, // called if the halt log is unreadable, which `createVeto` detects itself
       },
     );
   }
@@ -105,7 +108,10 @@ export class MemberGuard {
     await this.#watch?.close();
   }
 
-  /** Returns a description of each halt by its scope, or a string with the reason why no member may act. */
+  /**
+   * Returns a description of each active halt, by scope. Returns a string with the reason instead if no member may act: the halt
+   * log is unreadable, the node has lost its lease, or its copy of the halts is out of date (`heardAgo`).
+   */
   #haltsInForce(): ReadonlyMap<string, string> | string {
     try {
       const found = this.#halts.read().inForce(null);
@@ -117,8 +123,8 @@ export class MemberGuard {
   }
 
   /**
-   * Checks the policies for the message and for the handler's effect, as a flow does before a handler starts. A required approval
-   * counts as a denial, because an action cannot wait for one.
+   * Evaluates the policies as a flow does before it starts a handler: once for delivering the message to the member, and once for
+   * running the member's code (the `effect`). A required approval counts as a denial, because an action cannot wait for one.
    */
   #checkPolicies(sender: string, name: string, { id, type, payload }: MemberTask): string | null {
     for (const gate of this.#gates)

@@ -17,7 +17,10 @@ import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './api.ts';
 import type { ActResult, CascadeResult } from './types.ts';
 
-/** How many attempts may find no members before that is final. After a restart, joined members need a moment to reconnect. */
+/**
+ * An operation that finds no members is retried up to this many attempts, because after a restart the members in other processes
+ * need a moment to reconnect.
+ */
 const ATTEMPTS_WITHOUT_MEMBERS = 5;
 const FINAL_CODES: ReadonlySet<string> = new Set(['invalid-data', 'invalid-option', 'conflict', 'degraded']);
 
@@ -38,9 +41,12 @@ export interface HandlerOperation extends Request {
 }
 
 export interface HandlerMesh {
-  /** Runs the operation, or resumes it if it is repeated. `signal` ends it only if its reason is a `CancelledError`. */
+  /**
+   * Runs the operation, or resumes it if its id has been run before. Aborting `signal` cancels the operation only if the reason
+   * is a `CancelledError`.
+   */
   run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown>;
-  /** Stops what earlier runs have left open. */
+  /** Cancels whatever earlier calls of `run` have left unfinished for this operation. */
   abort(operation: HandlerOperation): Promise<void>;
 }
 
@@ -94,20 +100,22 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
 }
 
 export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Agent {
-  // A gathered agent may start a gather itself, so any limit on concurrency could deadlock. Each operation has its own timeout.
+  // The agent has no limits. An agent that answers a gather may start a gather itself, so any limit on concurrency could
+  // deadlock. Each operation has its own timeout.
   const limits = { concurrency: Infinity, waitingMax: Infinity, timeoutMs: Infinity, maxAttempts: 100, breaker: false } as const;
   return agent(MESH_AGENT, { offers: [MeshCall], ...limits }, async (request, ctx) => {
     const { kind, type } = request;
     if (mesh === undefined)
       throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
     const { id: own, correlation, user } = ctx.message;
-    // A cancelled call gets a new idempotency key when its caller is retried. A gather then asks again, but an action must not be
-    // repeated, so it uses the message id.
+    // Choose the operation's id. If this call was cancelled and its caller is retried, the call keeps its message id but gets a
+    // new idempotency key. A gather should then run again, so its id derives from the key. An action must never be repeated, so
+    // its id derives from the message id.
     const id = handlerOperationId(
       { ...request, partition },
       kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : own,
     );
-    // The budget reservation belongs to the calling handler.
+    // Drop the option `reserve`: it reserves budget for the calling handler, and is not an option of the operation.
     const { reserve: _, ...options } = request.options as Record<string, unknown>;
     const operation = { ...request, options, id, correlation, user };
     ctx.onAbort(`abort ${kind}`, () => mesh.abort(operation));

@@ -26,7 +26,10 @@ export interface JoinMeshOptions<A extends Contracts = Contracts, F extends Cont
   readonly offers?: F;
   /** Answers a request for one of the `offers`. */
   answer?(payload: DataOf<F[number]>, ctx: AnswerContext): ResultOf<F[number]> | Promise<ResultOf<F[number]>>;
-  /** Whether `answer` may be called twice for one request, as a hedged gather does. Default: false. */
+  /**
+   * Whether `answer` may be called twice for one request. A gather with hedging does that when the first call is slow. Default:
+   * false.
+   */
   readonly idempotent?: boolean;
   /** How long to wait for the fleet at the start, in milliseconds. Default: 30,000. Later it reconnects without a limit. */
   readonly timeoutMs?: number;
@@ -48,7 +51,10 @@ export interface AnswerContext {
   readonly idempotencyKey: string;
   /** Aborted when the answer is no longer needed. */
   readonly signal: AbortSignal;
-  /** Counts tokens and cost against the fleet's budget, and against those of the handler that asked, if one did. */
+  /**
+   * Counts tokens and cost against the fleet's budget. If a handler started the gather, they also count against that handler's
+   * budgets.
+   */
   readonly spend: (spend: SpendReport) => void;
 }
 

@@ -1,7 +1,9 @@
 /**
- * Runs the members of one `joinMesh` call in the user's process. It keeps a connection to the fleet's member socket, reconnecting
- * as needed, and runs a `MemberHost`, the state machine that prepares actions and commits them on this process's clock. "The
- * node" is the fleet's process.
+ * Runs the members of one `joinMesh` call in the user's process. It keeps a connection to the member socket of the fleet's
+ * process (the *node*), reconnecting as needed. It sends `hello`, and the node answers `welcome`, after which the members join.
+ *
+ * `MemberHost`, run by `#driver`, is the state machine that decides when to prepare and commit actions, on this process's clock.
+ * `ActionRunner` calls the user's functions for actions, and `JoinedAnswers` does so for gathers.
  */
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
@@ -41,7 +43,7 @@ export class JoinedProcess {
   #isWelcome = false;
   /** How many members the node has neither accepted nor refused on this connection. */
   #unanswered = Infinity;
-  /** The labels that the members were declared with, as JSON. */
+  /** The labels, as JSON, with which the members last joined. Empty before the first join. */
   #declared = '';
   /** The spending reports that the node has not confirmed yet, by key. They are sent again on each new connection. */
   readonly #unconfirmed = new Map<string, { readonly line: ClientLine; confirm(): void }>();
@@ -158,8 +160,10 @@ export class JoinedProcess {
   }
 
   /**
-   * Joins the members after the node's `welcome`. On a reconnect the member host rejoins them by itself, unless a restarted node
-   * has other labels.
+   * Joins the members after the node's `welcome`. `agents` are the names of the fleet's own agents, which members may not use.
+   *
+   * After a reconnect, `MemberHost` rejoins its members by itself, so only those whose names were refused before are joined here.
+   * If the node has restarted with other labels, all members leave and join again with the new labels.
    */
   #declare(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
     const { members, actions = [], offers = [], idempotent = false } = this.#options;
@@ -182,7 +186,7 @@ export class JoinedProcess {
     for (const name of before === now ? this.#taken : members) this.#driver.handle({ type: 'join', member: { name, ...spec } });
     this.#taken.clear();
     for (const { line } of this.#unconfirmed.values()) this.#send(line);
-    this.#driver.handle({ type: 'closed' }); // makes the member host reconnect now
+    this.#driver.handle({ type: 'closed' }); // makes `MemberHost` start its handshake with the node now
   }
 
   #perform(effect: HostEffect): void {
@@ -220,8 +224,8 @@ export class JoinedProcess {
   }
 
   /**
-   * Waits until the spending reports are confirmed, and then one more turn of the event loop for the outcomes that were waiting
-   * for them.
+   * Waits until the node has confirmed the spending reports. A member's outcome is sent only after its spending is confirmed, so
+   * this waits one more turn of the event loop for those outcomes.
    */
   async #flushSpending(): Promise<void> {
     if (this.#socket === null || (!this.#reports.hasUnsent && this.#unconfirmed.size === 0)) return;
