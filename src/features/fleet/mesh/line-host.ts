@@ -1,7 +1,11 @@
 /**
- * Serves a mesh client that speaks the plain JSON-lines member protocol (docs/reference/member-protocol.md). It runs that
- * client's `MemberHost` state machine inside the fleet's process, and translates its effects into `prepare`, `commit` and `abort`
- * lines, so that the client needs little logic.
+ * Serves a mesh client that speaks the plain JSON-lines member protocol (docs/reference/member-protocol.md). The client's members
+ * take part in coordinated actions: each member first prepares, and then commits at the target time or aborts.
+ *
+ * `MemberHost` is the state machine that tracks those steps and exchanges protocol messages (frames) with this process's mesh
+ * coordinator (`Sector`). It runs here, inside the fleet's process, and its effects are translated into `prepare`, `commit` and
+ * `abort` lines, so that the client needs little logic. A veto is a halt or a policy that forbids a member to act; `VetoWatch`
+ * reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
@@ -13,7 +17,7 @@ import { truncateReason } from './action-runner.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
-/** The state of one run of a coordinated action. `vetoes` says why a halt or a policy forbids a member to act. */
+/** The state of one execution of a coordinated action. `vetoes` maps a member's name to the reason why it may not act. */
 interface Run {
   /** The last step that the client was instructed to take, for each member that has not finished. */
   readonly told: Map<string, 'prepare' | 'commit'>;
@@ -34,7 +38,8 @@ export class LineHost {
     this.#sector = sector;
     this.#id = id;
     this.#send = send;
-    // With an infinite lead, the client gets the commit decision at once, and waits for the target time on its own clock.
+    // `commitLeadMs` is how long before the target time the commit effect is emitted. With `Infinity`, the client gets the commit
+    // decision at once, and waits for the target time on its own clock.
     const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity });
     this.#driver = new Driver(machine, sector.clock, (effect) => this.#perform(effect));
     this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped });
@@ -59,8 +64,9 @@ export class LineHost {
   }
 
   /**
-   * Handles a client's report. One that does not match the member's current step is ignored, since it may have crossed an
-   * `abort`.
+   * Handles a client's report about one member. A report that does not match the member's current step is ignored, because the
+   * client may have sent it before it received an `abort`. The client's times are wall-clock times, and subtracting `wallSkew`
+   * converts them to the mesh's clock.
    */
   report(line: ReportLine): void {
     const { run, member: name } = line;
@@ -92,6 +98,10 @@ export class LineHost {
     this.#link.detach();
   }
 
+  /**
+   * Performs an effect of the state machine, usually by sending a line to the client. `#watch.add` and `#watch.check` return only
+   * the members that have no veto. The last branch handles the `prepare` effect.
+   */
   #perform(effect: HostEffect): void {
     if (effect.type === 'send') return this.#link.send(effect.frame);
     if (effect.type === 'joined') return this.#send({ type: 'joined', members: effect.names });

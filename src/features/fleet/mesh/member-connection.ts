@@ -1,6 +1,9 @@
 /**
  * The fleet's side of one connection to its member socket, over which another process joins the mesh to take part in coordinated
  * actions and gathers. Nothing that a client sends affects another connection.
+ *
+ * A client either speaks the plain JSON-lines protocol, or is the library function `joinMesh`, which exchanges frames (the mesh's
+ * internal messages). A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -14,12 +17,14 @@ import { type AskLine, type ClientLine, type NodeLine, parseClientLine } from '.
 import type { HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
+/** A client is disconnected when more than this many bytes are waiting for it to read. */
 const UNREAD_BYTES_MAX = 8 * LINE_BYTES_MAX;
 /**
  * How long after an action's target time halts and policies are still watched. A member may be late, so a veto can still stop it.
  */
 const WATCH_AFTER_MS = 1_000;
 
+/** A call of the gather `id` that `member` has not answered yet. The reply's success or failure is appended to `answered`. */
 interface OpenCall {
   readonly id: string;
   readonly member: string;
@@ -29,14 +34,11 @@ interface OpenCall {
 }
 
 export class MemberConnection {
-  /** Identifies this connection in the `HOST_LABEL` label of its members. */
+  /** Identifies this connection. Its members that answer gathers carry the id in a label, so that calls can be routed here. */
   id: string = randomUUID();
   readonly #socket: Socket;
   readonly #sector: Sector;
-  /**
-   * Only one of `#lines` and `#frames` is set. A plain client sends protocol lines, whereas `joinMesh` runs its own member host
-   * and exchanges frames.
-   */
+  /** At most one of `#lines` and `#frames` is set: `#lines` for a plain client, and `#frames` for a `joinMesh` client. */
   #lines: LineHost | null = null;
   #frames: { readonly link: HostLink; readonly watch: VetoWatch } | null = null;
   readonly #calls = new Map<number, OpenCall>();
@@ -87,6 +89,9 @@ export class MemberConnection {
     }
   }
 
+  /**
+   * Records what members spent on the operation `id`. A report with an idempotency `key` gets a `spent` line once it is durable.
+   */
   #spend({ id, key, tokens = 0, usd = 0 }: Extract<ClientLine, { type: 'spend' }>): void {
     const { spending } = this.#sector;
     if (key === undefined) return spending.reports.add(id, { tokens, usd });
@@ -123,6 +128,7 @@ export class MemberConnection {
     else waiting?.reject(new Error(error));
   }
 
+  /** Answers the `hello` of a `joinMesh` client, and from then on forwards frames and vetoes to it. */
   #welcome(host: string): void {
     const { guard, clock, labels, agents } = this.#sector;
     const watch = new VetoWatch(guard, clock, (run, members, reason) => this.#send({ type: 'veto', run, members, reason }));

@@ -19,6 +19,7 @@ export const FRAMES_VERSION = 1;
 
 type Names = readonly string[];
 
+/** Adds members. `actions` lists the contract types that they act on, and `offers` those that they answer in a gather. */
 export interface JoinLine {
   readonly type: 'join';
   readonly members: Names;
@@ -28,12 +29,14 @@ export interface JoinLine {
   readonly idempotent?: boolean;
 }
 
+/** A member's progress in one execution (`run`) of a coordinated action. `at` is a time in milliseconds since the Unix epoch. */
 export type ReportLine = { readonly run: string; readonly member: string } & (
   | { readonly type: 'prepared' | 'aborted' | 'missed' }
   | { readonly type: 'committed'; readonly at: number }
   | { readonly type: 'failed'; readonly error: string; readonly at?: number; readonly conflict?: ConflictType }
 );
 
+/** A line from a client to the fleet. Only `joinMesh` sends `hello` and `frame`, which wraps an internal message of the mesh. */
 export type ClientLine =
   | JoinLine
   | ReportLine
@@ -43,6 +46,7 @@ export type ClientLine =
   | { readonly type: 'hello'; readonly version: number; readonly host: string }
   | { readonly type: 'frame'; readonly frame: Frame };
 
+/** Asks members to answer the gather `id`. Each `answer` line repeats the `call` number. */
 export interface AskLine {
   readonly type: 'ask';
   readonly id: string;
@@ -51,6 +55,7 @@ export interface AskLine {
   readonly calls: { readonly call: number; readonly member: string }[];
 }
 
+/** A line from the fleet to a client. */
 export type NodeLine =
   | { readonly type: 'spent'; readonly key: string }
   | { readonly type: 'joined'; readonly members: Names }

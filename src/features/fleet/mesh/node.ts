@@ -1,8 +1,12 @@
 /**
- * Runs the mesh (coordinated actions and gathers) in the process of a fleet or cluster node. It drives the sector coordinator,
- * the state machine for this process's members, and connects it to storage, to the fleet's acting agents, and to the processes
- * that have joined over the socket. In a cluster, one elected root coordinates all sectors. A survey is a query about members,
- * which can also quarantine or heal them.
+ * Runs the mesh (coordinated actions and gathers) in the process of a fleet or cluster node. It drives `Coordinator`, the state
+ * machine for this process's members (its sector), and performs that machine's effects. In a cluster, one elected root
+ * coordinates all sectors.
+ *
+ * Members belong to member hosts, which exchange protocol messages (frames) with the coordinator. There is one member host for
+ * each acting agent (a fleet agent that takes part in coordinated actions), and one for each process that joined over the socket.
+ * A survey is a query about members. It can also quarantine them, which excludes them from new operations, or heal them, which
+ * ends the quarantine.
  */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -44,11 +48,13 @@ export interface MeshNodeOptions {
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
+  /** Receives the outcomes of this node's members in an action, to be signed and stored. */
   readonly attest?: (replied: MemberReplies) => void;
 }
 
 type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health'>>;
 
+/** An action in progress. `digest` is the hash of its contract type and payload. */
 interface OpenAct extends PromiseWithResolvers<ActResult> {
   readonly digest: string;
   isCancelled: boolean;
@@ -69,7 +75,7 @@ export class MeshNode implements Sector {
   readonly #connections = new Set<MemberConnection>();
   readonly #acts = new Map<string, OpenAct>();
   readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
-  /** The connection of each member that `answerers` has listed. */
+  /** Maps each member that `answerers.list` has returned to the connection through which it is called. */
   readonly #listed = new WeakMap<MeshMember, MemberConnection | undefined>();
   #veto: { readonly id: string; readonly of: Veto } | null = null;
   #log: Promise<OperationLog> | null = null;
@@ -122,6 +128,10 @@ export class MeshNode implements Sector {
     };
   }
 
+  /**
+   * Serves a process that has connected to the member socket. From then on, `guard` also acknowledges halts that name a joined
+   * member.
+   */
   accept(socket: Socket): void {
     if (socket.destroyed) return;
     this.guard.acknowledgeFor((name) =>
@@ -132,7 +142,10 @@ export class MeshNode implements Sector {
     socket.once('close', () => this.#connections.delete(connection));
   }
 
-  /** Starts a coordinated action. A repeat of a request that is still open shares its result. */
+  /**
+   * Starts a coordinated action. A repeat of a request that is still in progress shares its result. `local` limits the action to
+   * this node's members.
+   */
   act(request: protocol.ActRequest, local: boolean): Promise<ActResult> {
     const { id } = request;
     const digest = sha256Hex(canonicalJson([request.action, request.payload]));
@@ -168,7 +181,9 @@ export class MeshNode implements Sector {
     this.#driver.handle({ type: 'cancel', id });
   }
 
-  /** Aborts the action unless it is decided, or fails the gather's open calls on this node. */
+  /**
+   * Stops the operation `id`. An action is aborted unless it is already decided. A gather's unanswered calls on this node fail.
+   */
   stop(id: string, reason: string): void {
     this.#driver.handle({ type: 'stop', id, reason });
     for (const connection of this.#connections) connection.failCalls(id, reason);
@@ -201,6 +216,7 @@ export class MeshNode implements Sector {
     return { ...meshHealth(sectors), sectors: sectors.toSorted(byName), conflicts };
   }
 
+  /** How a gather lists and calls the joined members that answer its contract type, and records their replies. */
   readonly answerers: Answerers = {
     record: (calls) => this.#driver.handle({ type: 'answered', calls }),
     list: async (type, selector) => {
@@ -231,7 +247,10 @@ export class MeshNode implements Sector {
     await Promise.allSettled([...this.#acts.values()].map(({ promise }) => promise));
   }
 
-  /** Resolves when the store is closed. The returned `aborted` resolves when the agents have aborted what they had prepared. */
+  /**
+   * Resolves when the store is closed. The result holds a second promise, `aborted`, which resolves when the agents have aborted
+   * the actions that they had prepared.
+   */
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closed ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
@@ -247,7 +266,10 @@ export class MeshNode implements Sector {
     return { aborted };
   }
 
-  /** Caches the halt and policy check for one tick, so that the calls of a gather share one reading of the halts. */
+  /**
+   * Returns a function that gives the reason why a halt or policy forbids a member to run `task`, or null. It is cached for one
+   * tick, so that the calls of a gather share one reading of the halts.
+   */
   #vetoInThisTick(task: MemberTask): Veto {
     if (this.#veto?.id === task.id) return this.#veto.of;
     queueMicrotask(() => (this.#veto = null));

@@ -10,12 +10,14 @@ export const OPERATION_ACTOR = 'operations';
 /** Keyed by `<part>/<id>`. */
 export const PART_TABLE = 'part';
 /**
- * The key, in the same table, of the record with the members' quarantines. Unlike a part, it is overwritten and never expires.
+ * The key in `PART_TABLE` of the record that lists the quarantined members, which are excluded from operations. Unlike a part,
+ * this record is overwritten and is never evicted.
  */
 export const SECTOR_KEY = 'sector';
 const INDEX_TABLE = 'index';
-const OPERATIONS_MAX = 10_000; // bounded, because each has a small index record that is loaded when the store opens
+const OPERATIONS_MAX = 10_000; // bounded, because every operation has an index record that is loaded when the store opens
 
+/** A request to store `record` as one part of the operation `id`, and to append `entry` to the ledger. */
 interface PartWrite {
   readonly id: string;
   readonly part: string;
@@ -35,7 +37,7 @@ export class OperationActor implements Actor {
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [StorePart];
   readonly coldTables: readonly string[] = [PART_TABLE];
-  /** The stored parts of each operation, oldest first. */
+  /** The names of the stored parts, by operation id. The oldest operation comes first. */
   readonly #index = new Map<string, Indexed>();
   #order = 0;
 

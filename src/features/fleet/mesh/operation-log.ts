@@ -1,6 +1,7 @@
 /**
- * Stores the coordinated actions and the quarantines of an embedded fleet's mesh. It runs a separate host in the state directory,
- * with its own store and ledger. (A cluster stores them in PostgreSQL instead.)
+ * Stores the coordinated actions (operations) of an embedded fleet's mesh, and the sector record, which lists the members that
+ * are quarantined. It runs a separate host in the state directory, with its own store and ledger. (A cluster stores them in
+ * PostgreSQL instead.)
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,6 +35,10 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...kept });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
   return {
+    /**
+     * Writes each given part (begin, decision, result) unless it is already stored, and returns all stored parts. `host.say`
+     * sends a message to the actor.
+     */
     async store(id, records) {
       const what = `the operation ${id}`;
       for (const part of OPERATION_PARTS) {

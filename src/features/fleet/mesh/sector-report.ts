@@ -27,6 +27,7 @@ export interface SectorReport {
   readonly type: string;
   readonly kind: 'outcome' | 'answer';
   readonly time: number;
+  /** A random value that is hashed with each answer, so that equal answers have different hashes in different reports. */
   readonly salt: string;
   /** The members' names, by their outcome or by the `answerHash` of their answer. */
   readonly members: Readonly<Record<string, readonly string[]>>;
@@ -43,6 +44,7 @@ export interface MemberReplies extends Pick<SectorReport, 'id' | 'type' | 'kind'
   readonly replies: readonly (readonly [member: string, value: Json])[];
 }
 
+/** Where reports are stored: in the cluster's database if `cluster` is set, and otherwise in the state directory. */
 export interface ReportPlace {
   readonly home: string;
   readonly cluster?: Pick<ClusterNode, 'name' | 'database' | 'cipher'> | undefined;
@@ -81,7 +83,8 @@ export function answerHash(salt: string, answer: Json): string {
 }
 
 /**
- * The bytes to sign. The same key signs checkpoints, so a prefix that no checkpoint has keeps the two apart (domain separation).
+ * Returns the bytes to sign. The same key also signs checkpoints, so the prefix ensures that a report's signature is never valid
+ * for a checkpoint (domain separation).
  */
 export function signedBytes(text: string): Buffer {
   return Buffer.from(`skein sector report 1\n${text}`);

@@ -1,6 +1,10 @@
 /**
  * Answers an operator's natural-language commands (`skein mesh "..."`) about the members of a fleet's mesh. Questions are
- * answered at once, and a change (quarantine or heal) runs only after a confirmation.
+ * answered at once. A change runs only after a confirmation: a quarantine excludes members from new operations, and a heal ends
+ * the quarantine.
+ *
+ * `parseSentence` turns a sentence into `Call`s, each of which names a command (`tool`) and its targets. That parser was written
+ * for the numbered mesh (`openMesh`), whose agents have numbers instead of names.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
@@ -10,8 +14,12 @@ import { selectorNames } from './cascade.ts';
 import type { FleetMesh, MeshMember } from './types.ts';
 
 const SHOWN_MAX = 10;
-/** The shared grammar knows only numbered targets, so each name is replaced by a numeric alias, counting from this one. */
+/**
+ * The parser accepts only numbered targets, so each name is replaced by an alias such as `agent/9000000`. This is the first
+ * number.
+ */
 const FIRST_ALIAS = 9_000_000;
+/** Matches a word, with an optional kind before it, as in "cluster a" or "member/b". */
 const NAME = /(?:\b(sector|node|cluster|agent|member)[ /])?(\w(?:[\w.@/-]*\w)?)/gi;
 
 interface Change {
@@ -28,7 +36,10 @@ export interface MeshConversation {
   readonly plan: readonly Change[];
 }
 
-/** @throws SkeinError with the code `unclearError` if any part of the sentence is not understood. Nothing has changed then. */
+/**
+ * Answers one sentence. Returns the lines to print (`says`) and the next state of the conversation.
+ * @throws SkeinError with the code `unclearError` if any part of the sentence is not understood. Nothing has changed then.
+ */
 export async function answerSentence(
   mesh: FleetMesh,
   text: string,
@@ -44,6 +55,7 @@ export async function answerSentence(
   const plan = reading.calls.length === 0 ? before.plan : interpreter.plan;
   if (plan.length === 0 && reading.calls.length === 0) throw unclearError('there is no pending action to confirm');
   if (plan.length === 0) return { says, topic, plan };
+  // Run the plan only if the operator confirmed it, and it is the same plan that was shown before.
   if (reading.kind !== 'yes' || JSON.stringify(plan) !== JSON.stringify(before.plan))
     return { says: [...says, ...plan.map((change) => interpreter.describe(change)), 'reply "do it" to confirm'], topic, plan };
   for (const { method, names } of plan)
@@ -69,8 +81,8 @@ class SentenceInterpreter {
   }
 
   /**
-   * Parses a sentence. A member may be called `status`, so a bare word is treated as a name only if the sentence does not parse
-   * otherwise.
+   * Parses a sentence. A member may be called `status`, so a bare word (one without "member", "node" or the like before it) is
+   * treated as a name only if the sentence does not parse otherwise.
    */
   read(text: string): Reading {
     const parse = (withBareNames: boolean): Reading =>
@@ -108,6 +120,8 @@ class SentenceInterpreter {
     }
     if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
       throw unclearError(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
+    // Returns the names for `targets` without `except`. A cluster or sector that contains an excluded member is replaced by its
+    // other members. `selectorNames` lists the names that select a member: its own, its cluster's and its sector's.
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {

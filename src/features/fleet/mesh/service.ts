@@ -1,6 +1,9 @@
 /**
  * The entry point to the mesh (coordinated actions and gathers) of a running fleet or cluster node. It serves the requests of the
- * API, of clients and of handlers. Until it is first used it only listens on the member socket, and loads the rest lazily.
+ * API, of clients and of handlers.
+ *
+ * Until it is first used it only listens on the member socket, through which other processes join. It then loads `MeshNode`,
+ * which runs the actions, and `MeshAccounts`, which checks budgets and records what operations spend.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -25,7 +28,7 @@ import { operationCaller } from '../names.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
-/** How long closing waits for the `abort` of the fleet's agents. */
+/** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
 export interface MeshServiceOptions extends MeshNodeOptions, Pick<FleetGathersOptions, 'cluster'> {
@@ -63,7 +66,10 @@ export class MeshService implements HandlerMesh {
     this.mesh = meshFromTransport((request) => this.answer(request), this.#gathers.gather);
   }
 
-  /** Joins the acting agents and opens the member socket. Call it once this process has the fleet open. */
+  /**
+   * Makes the agents that take part in actions (`acting`) members of the mesh, and opens the member socket. Call it once this
+   * process has the fleet open.
+   */
   async open(): Promise<void> {
     const { definition, home } = this.#options;
     if (definition.agents.some(({ acting }) => acting !== undefined)) await this.#started();
@@ -110,11 +116,12 @@ export class MeshService implements HandlerMesh {
     );
   }
 
+  /** Runs the action, cascade or gather that a handler has requested. */
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
     if (kind === 'gather') return this.#gathers.run(operation, signal);
-    // Cancel the action only if the handler was cancelled. After a mere interruption it continues, and the handler's next run
-    // gets its result.
+    // Forward a `cancel` request only if the handler was cancelled. If the handler was only interrupted, as by a shutdown, the
+    // action continues and the handler's next run gets its result.
     const send = async (request: MeshRequest): Promise<unknown> =>
       request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
     const mesh = meshFromTransport(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));

@@ -28,6 +28,7 @@ export class SpendReports {
     this.#write = write;
   }
 
+  /** Adds a report to the operation's unsent batch, or starts a batch that is written in the next turn of the event loop. */
   readonly add = (id: string, { tokens, usd }: Required<Spend>): void => {
     const open = this.#unsent.get(id);
     if (open !== undefined && Math.max(open.tokens + tokens, open.usd + usd) <= AMOUNT_MAX)
@@ -44,6 +45,7 @@ export class SpendReports {
     return this.#unsent.size > 0;
   }
 
+  /** Adds `writing` to the writes that `pending(id)` waits for. The entry is removed when all of them have finished. */
   track(id: string, writing: Promise<unknown>): void {
     const all: Promise<unknown> = Promise.all([this.#pending.get(id), writing]).then(
       () => this.#pending.get(id) === all && this.#pending.delete(id),
@@ -61,8 +63,8 @@ export class SpendReports {
   }
 
   /**
-   * Wraps the handlers so that `prepare` and `commit` finish only once their spending is durable. No vote or outcome is then
-   * recorded without its cost.
+   * Wraps a member's handlers for a coordinated action, so that `prepare` and `commit` finish only once their spending is
+   * durable. The mesh therefore never records the result of either without its cost.
    */
   wrapHandlers(handlers: ActionHandlers): ActionHandlers {
     return {
@@ -73,8 +75,8 @@ export class SpendReports {
   }
 
   /**
-   * Calls `run`, and then waits for its spending. The signal of `until` ends the wait, because a member must be able to abort
-   * while its fleet is down.
+   * Calls `run`, and then waits until the spending of the operation `id` is durable. Stays synchronous if `run` is synchronous
+   * and no write is pending. `until.signal` ends the wait early, because a member must be able to abort while its fleet is down.
    */
   #call(run: () => unknown, id: string, until?: { readonly signal: AbortSignal }): unknown {
     let value: unknown;
