@@ -8,7 +8,7 @@ import { hostId } from '../../platform/host-address.ts';
 export const OPERATION_REALM = 'actions';
 /** The folder, in a fleet's directory, for requests that are too large for its socket. */
 export const REQUEST_FOLDER = 'requests';
-/** The limit exists because the id of an input ends with its partition, as two hexadecimal digits. */
+/** A message's id ends with its partition's number as two hexadecimal digits, so there can be no more than 256 partitions. */
 export const PARTITIONS_MAX = 256;
 
 export const aFleetName: OptionRule = is.matching(
@@ -23,22 +23,22 @@ export function stateDirectory(owner: string, home: string | undefined): string 
   return found.value;
 }
 
-/** The policy principal, memory author, budget account and halt scope of an agent. */
+/** The address of an agent. It identifies the agent in policies, in budgets, in halts, and as the author of memories. */
 export function agentAddress(fleet: string, agent: string): string {
   return `agent:${fleet}/${agent}`;
 }
 
 /**
- * The name of the flow host that owns a partition. The name of a partition does not depend on their number, and no fleet's name
- * has a slash, so partitions can be added without renaming any. A fleet on one machine has only partition 0.
+ * The name of the flow host for a partition. It does not depend on how many partitions there are, and no fleet's name has a
+ * slash, so partitions can be added without renaming any. A fleet on one machine has only partition 0.
  */
 export function partitionHost(fleet: string, partition: number): string {
   return partition === 0 ? fleet : `${fleet}/${partition}`;
 }
 
 /**
- * Counts a cluster's partitions: those that it was created with, and those that were added later, which are found by their
- * leases.
+ * Counts a cluster's partitions. `fleet.partitions` is the number at creation. A partition that was added later is recognised by
+ * the lease that records which node owns it.
  */
 export function partitionCount(
   fleet: { readonly name: string; readonly partitions: number },

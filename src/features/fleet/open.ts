@@ -1,4 +1,7 @@
-/** Opens a fleet on its backend, and adds what every running fleet has: the mesh, flags, subscriptions, draining and closing. */
+/**
+ * Opens a fleet on its backend (embedded, or a node of a cluster), and adds what every running fleet has: the mesh, feature
+ * flags, subscriptions, broker topics, draining and closing.
+ */
 import { setMaxListeners } from 'node:events';
 import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';

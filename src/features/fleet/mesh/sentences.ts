@@ -154,6 +154,7 @@ class SentenceInterpreter {
   }
 
   #resolve({ targets, except = [] }: Scope): string[] {
+    // A target can also be the name of an agent, which selects all of its instances.
     const namesIn = (list: readonly string[]): string[] => [...new Set(list.flatMap((target) => this.#namesFor(target)))];
     if (except.length === 0) return namesIn(targets);
     const spared = new Set(this.#membersMatching(namesIn(except)));

@@ -9,15 +9,20 @@ import { operationCaller } from '../names.ts';
 const WITHHELD = 'the reason was not stored, because it may quote a user';
 
 /**
- * Returns the reason to store for a quarantine that a handler's operation caused, or null for other operations. A quarantine also
- * outlasts an erasure, so the reason only names the handler's message.
+ * Returns the reason to store when an operation that a handler started gets a member quarantined (excluded from further
+ * operations), or null for other operations. Erasure does not reach quarantines either, so the reason only names the handler's
+ * message.
  */
 export function redactReason(operation: string): string | null {
   const caller = operationCaller(operation);
   return caller === null ? null : `the error was returned to ${caller.agent}, for message ${caller.message}`;
 }
 
-/** Stores the records of a handler's operation without its members' own reasons. The caller that waits still gets them. */
+/**
+ * Stores an operation's records. If a handler started the operation, each member's reason that differs from the result's overall
+ * reason is replaced with `WITHHELD`. The returned records keep the original reasons, unless a different result had been stored
+ * earlier.
+ */
 export async function storeWithoutReasons(
   id: string,
   records: OperationRecords,

@@ -19,8 +19,9 @@ export type {
 /** The members of a fleet: its agents, and the processes that have joined it. */
 export interface FleetMesh {
   /**
-   * Has every member that handles the contract prepare the action, and commit it at a common time if a quorum is prepared. Resolves
-   * once the outcome is stored, also if the decision was to abort. Commit is not atomic across members: check `counts`.
+   * Asks every member that handles the contract to prepare the action. If a quorum is prepared, those members commit it at a
+   * common time. Resolves once the outcome is stored, even if the decision was to abort. Commit is not atomic across members:
+   * check `counts` in the result.
    *
    * @throws InvalidDataError if the payload violates the contract, and InvalidOptionError for an invalid option.
    * @throws SkeinError with the code `conflict` if the idempotency key was used with another action or payload.
@@ -40,26 +41,32 @@ export interface FleetMesh {
   readonly gather: GatherMethod;
   /** Every member, ordered by name. */
   members(): Promise<readonly MeshMember[]>;
-  /** Ends the quarantine of these members, clusters or sectors, or of all, and closes their breakers. Resolves with the members released. */
+  /**
+   * Ends the quarantine of these members, clusters or sectors, by default of all, and closes their circuit breakers. Resolves
+   * with the names of the released members.
+   */
   heal(members?: readonly string[]): Promise<readonly string[]>;
   /**
    * Keeps these members, clusters or sectors out of new actions and gathers. Resolves with the members that were newly
    * quarantined.
    */
   quarantine(members: readonly string[]): Promise<readonly string[]>;
-  /** The mode of the mesh, the health of each sector, and the open conflicts. */
+  /** The operating mode of the mesh, the health of each sector, and the unresolved conflicts that members have reported. */
   status(): Promise<MeshHealth>;
 }
 
 /** A member as `FleetMesh.members` lists it. A measurement is null until there is one. */
 export interface MeshMember {
-  /** `gateway` for an agent, `gateway.2` for one of its `instances`, and `gateway@node1` for an acting agent in a cluster. */
+  /**
+   * `gateway` for an agent, and `gateway.2` for one of its `instances`. In a fleet on several nodes, an agent that takes part in
+   * actions is a member on each node, such as `gateway@node1`.
+   */
   readonly name: string;
   /** `agent` for an agent of the fleet, and `joined` for a member in another process. */
   readonly kind: 'agent' | 'joined';
   /** The node that it runs on or has joined through. Null in an embedded fleet, and for an agent that may run on any node. */
   readonly node: string | null;
-  /** A quarantined member is not invited until it is healed. */
+  /** A quarantined member takes part in no new action or gather until `heal` releases it. */
   readonly state: 'up' | 'quarantined';
   /** Why it is quarantined. */
   readonly reason?: string;
@@ -68,9 +75,12 @@ export interface MeshMember {
    * messages.
    */
   readonly sector?: string;
-  /** Its cluster of up to 30 members, such as `cluster/node1/4`. */
+  /** Its cluster, a group of up to 30 members within the sector, such as `cluster/node1/4`. */
   readonly cluster?: string;
-  /** The lead is the cluster's healthiest member, and probes for it while its breaker is half-open. */
+  /**
+   * The lead is the cluster's healthiest member. While the cluster's circuit breaker is half-open, the lead is tried to test
+   * whether the cluster has recovered.
+   */
   readonly role?: 'lead' | 'member';
   /** The stricter of its cluster's circuit breaker and its sector's. */
   readonly breaker?: 'closed' | 'open' | 'half-open';
@@ -80,11 +90,11 @@ export interface MeshMember {
   readonly actions: readonly string[];
   /** The types of the contracts that it answers. */
   readonly offers: readonly string[];
-  /** Whether it may be asked the same request twice, as a hedged gather does. */
+  /** Whether it may be sent the same request twice. A hedged gather does that when an answer is slow. */
   readonly idempotent: boolean;
   /** The predicted time for an action to reach it and be prepared, in milliseconds. */
   readonly impedanceMs: number | null;
-  /** The impedance class that fits this time: `A` is the fastest. */
+  /** The latency class that `impedanceMs` falls into. `A` is the fastest. */
   readonly class: string | null;
   /** How far its clock is ahead of the clock of the mesh's root, in milliseconds. */
   readonly clockOffsetMs: number | null;

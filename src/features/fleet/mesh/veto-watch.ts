@@ -1,12 +1,14 @@
 /**
  * Watches halts and policies on behalf of mesh members in another process, from the start of a coordinated action until its
- * target time. When one forbids a member to act, it reports a veto.
+ * target time. When a halt or policy forbids a member to act, that is a veto, and `onVeto` is called. `run` is the id of one
+ * execution of an action. The members are checked again whenever `guard.version()` shows that the halts or policies have changed.
  */
 import type { MeshClock } from './alarm.ts';
 import type { MemberTask, MemberGuard } from './guard.ts';
 
 const POLL_MS = 20;
 
+/** One watched run. `deed` is the action that its members are to perform, and `until` is the time at which watching ends. */
 interface Watched {
   readonly deed: MemberTask;
   /** The members that have not been vetoed yet. */
@@ -28,7 +30,7 @@ export class VetoWatch {
     this.#onVeto = onVeto;
   }
 
-  /** Checks these members at once, and returns those that may prepare. */
+  /** Starts watching these members. Checks them at once, and returns those without a veto. */
   add(run: string, task: MemberTask, names: readonly string[], until: number): string[] {
     if (this.#timer === undefined) {
       this.#version = this.#guard.version();
@@ -40,7 +42,7 @@ export class VetoWatch {
     return this.check(run, names);
   }
 
-  /** Checks these members of the run again, by default all, and returns those that may go on. */
+  /** Checks the members `among` again, by default all of the run, and returns those without a veto. */
   check(run: string, among?: readonly string[]): string[] {
     const watched = this.#runs.get(run);
     if (watched === undefined) return [];

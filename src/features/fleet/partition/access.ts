@@ -1,6 +1,9 @@
 /**
  * Implements `MessageAccess` for a cluster: finds a message among the fleet's partitions, and routes stream reads, signals and
- * approvals to the right one. A part is the message at one agent. Its home is the partition at which it entered the fleet.
+ * approvals to the right partition.
+ *
+ * A message can go to several agents, and a part (`MessagePart`) is its state at one of them. A message's `home` is the partition
+ * at which it entered the fleet. Besides its internal id, a message may have a `name`, which is an id that its sender chose.
  */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
 import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
@@ -18,14 +21,15 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
       request.method === 'read' ? link.requestUntilAnswered(partition, request) : link.request(partition, request),
     ));
   const partsAt = async (partition: number, id: string): Promise<MessagePart[]> =>
-    // A partition also tries the id as a sender-chosen one. Drop those matches, since `byName` resolves chosen ids.
+    // A partition also matches `id` against sender-chosen names. Drop those matches, since `byName` handles names.
     (await partitionAccess(partition).parts(id)).flatMap((part) =>
       part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
     );
 
   /**
-   * Merges the parts from all partitions that handle the message. The home partition has a part for each agent, with a pointer to
-   * where it is handled. It is read first, because it is the last to learn that a part has ended.
+   * Merges the parts from all partitions that handle the message. `own` holds the parts from the home partition: one for each
+   * agent, either with full details (`isComplete`) or only pointing to the partition that handles it. The home partition must be
+   * read first, because it is the last to learn that a part has ended.
    */
   const collectParts = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
     const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
@@ -40,8 +44,9 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
     return collectParts(id, home, await partsAt(home, id));
   };
   /**
-   * Finds a message by its sender-chosen id. It is in the partition that the id hashes to, unless the contract has an idempotency
-   * field, so the other partitions are tried next.
+   * Finds a message by its sender-chosen name. Its home is normally the partition that the name hashes to, either among the
+   * general partitions (the agent `''`) or among those of an agent that is restricted to certain nodes (`layout.placed`). A
+   * contract with an idempotency field is routed differently, so the other partitions are tried next.
    */
   const byName = async (name: string): Promise<MessagePart[]> => {
     const likely = new Set(

@@ -1,6 +1,7 @@
 /**
  * Keeps a canary (a new version of an agent that gets a growing share of its messages) consistent across a fleet's partitions. It
- * combines their statistics, and sends them the same share and the same verdict. It stores nothing, so any node can take over.
+ * combines their statistics, and sends them the same share and the same verdict: whether to promote the canary or roll it back.
+ * It stores nothing, so any node can take over.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fleetStep, fleetVerdict, type FlowAgent, type FlowStatus } from '../../flow/core/index.ts';
@@ -18,7 +19,10 @@ export async function alignCanaries(node: ClusterNode, link: PartitionLink, agen
   }
 }
 
-/** A partition that does not answer gets the verdict in a later round. */
+/**
+ * Runs one round. An agent's `next` is its canary, and a `release` is one partition's state of that canary. Without a verdict,
+ * partitions with too small a share are advanced. A partition that does not answer is updated in a later round.
+ */
 async function align(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
   const statuses = await Promise.all(link.all.map((one) => link.request<FlowStatus>(one, { op: 'status' }).catch(() => null)));
   if (statuses[0] === null) return; // skip the round, since the first partition may have an operator's decision

@@ -32,8 +32,9 @@ export class FleetCalls {
   }
 
   /**
-   * Returns the `RemoteCalls` of one partition. Once `stopping` is aborted, calls stop waiting. They stay open, and the
-   * partition's next owner finds them by their keys.
+   * Returns the `RemoteCalls` with which one partition's handlers call other fleets. Once `stopping` is aborted, callers stop
+   * waiting. The called fleet keeps working, and the partition's next owner gets the results by repeating the calls with the same
+   * idempotency keys.
    */
   until(stopping: AbortSignal): RemoteCalls {
     return {

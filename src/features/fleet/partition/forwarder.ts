@@ -15,9 +15,13 @@ import type { PartitionLink } from './link.ts';
 
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [20, 1_000];
 
+/** The state of forwarding to the partition `to`. `hasNews` is set when the outbox may have unsent transfers for it. */
 interface Stream {
   readonly to: number;
-  /** The destination's last receipt: how far it has received, and which of its agents' queues are full. */
+  /**
+   * The destination's last receipt. `upTo` is the sequence number of the last transfer that it has, and `congested` lists its
+   * agents whose queues are full.
+   */
   receipt: TransferReceipt;
   hasNews: boolean;
   isRunning: boolean;
@@ -41,6 +45,10 @@ export class Forwarder {
     this.#ended = ended;
   }
 
+  /**
+   * Starts forwarding for each committed outbox record, whose key begins with its destination. `loaded` means that the host has
+   * reloaded its records, so the remembered receipts are discarded.
+   */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) for (const stream of this.#streams.values()) stream.receipt = EMPTY_RECEIPT;
     for (const { room, table, key, value } of writes)
@@ -71,8 +79,8 @@ export class Forwarder {
   }
 
   /**
-   * Sends the next batch or, if there is none, asks whether the full queues still are. Returns false if it made no progress, so
-   * that the caller backs off.
+   * Sends the next batch. If there is none, asks the destination whether its full queues have drained. Returns false if it made
+   * no progress, so that the caller backs off.
    */
   async #step(stream: Stream): Promise<boolean> {
     const host = await this.#host;
@@ -91,7 +99,7 @@ export class Forwarder {
     if (problem !== undefined) this.#link.reportDelay(to, problem);
     if (upTo === before.upTo && congested.join() === before.congested.join()) return false;
     stream.receipt = { upTo, congested };
-    // Record the receipt without awaiting it. If that fails, the transfers are merely sent again.
+    // Tell this partition's actor about the receipt, without waiting. If that fails, the transfers are merely sent again.
     host.say(contracts.TransferredIntent, { to, upTo, congested: [...congested] }, { priority: 0 }).catch(() => {
       stream.receipt = EMPTY_RECEIPT;
       this.#wake(to);

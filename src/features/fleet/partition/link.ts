@@ -21,7 +21,7 @@ export interface LinkOptions {
   readonly count: number;
   /** Tracks partitions that another node adds later. `count` returns the last known total, and `refresh` reads it again. */
   readonly added?: { count(): number; refresh(): Promise<unknown> };
-  /** By partition: the region of its placement. */
+  /** The region of each partition, by number, if the partition is restricted to the nodes of one region. */
   readonly regions?: readonly (string | undefined)[];
   readonly ask: AskPartition;
   /**
@@ -94,6 +94,11 @@ export class PartitionLink {
     this.#closed.abort(new ClosedError(`the fleet ${this.#options.fleet} is closed`));
   }
 
+  /**
+   * Repeats a request until it has a value or an error. The answer `pending` means that it is still running, and `again` gives
+   * the reason why the partition is unavailable. `onLate` is called after `patienceMs` of unavailability. The token lets the
+   * partition recognise a repeat.
+   */
   async #repeat<T>(partition: number, request: PartitionRequest, signal: AbortSignal, onLate: (why: string) => void): Promise<T> {
     const asked = { verb: 'partition', token: randomUUID(), request };
     for (let lastSeen = performance.now(); ;) {

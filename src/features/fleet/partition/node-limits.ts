@@ -1,13 +1,17 @@
 /**
- * Shares each agent's concurrency limit among the partitions that one cluster node owns, and starts attempts at the rate that the
- * cluster grants. Partitions that were denied a slot take turns, ordered by the priority of their next message: one at a time is
- * woken, and may take all free slots.
+ * Shares each agent's concurrency limit (`atOnce`) among the partitions that one cluster node owns, and applies the agent's
+ * cluster-wide rate limit. A slot is the right to run one attempt of a handler, and a rate token is the right to start one.
+ *
+ * A partition calls `take` for each attempt that it wants to start, and then calls `settle`. If it was denied a slot, it waits
+ * for its turn. Waiting partitions are woken one at a time, by the priority of their next message, and the woken partition may
+ * take all free slots.
  */
 import type { FlowAgent, RateLimit, SharedLimits } from '../../flow/core/index.ts';
 
-const SLICE_MS = 50; // a partition may reuse its slots for this long, so that short handlers still share their commits
+// A partition may reuse its slots for this long before it yields, so that its short handlers can be committed together.
+const SLICE_MS = 50;
 
-/** Resolves with a number of attempts that may start now, at least 1. Never rejects. */
+/** Obtains rate tokens from the cluster. Resolves with their number, which is at least 1. Never rejects. */
 export type TakeRate = (agent: string, limit: RateLimit) => Promise<number>;
 
 /** The limits as one open partition sees them. */
@@ -20,11 +24,11 @@ export interface PartitionLimits extends SharedLimits {
 interface Share {
   readonly wake: () => void;
   running: number;
-  /** When its last turn began. */
+  /** When the partition's last turn began. */
   turnAt: number;
   /** The priority of the message that it last requested a slot for. */
   priority: number;
-  /** What it has been denied since its last `settle`, which ends a round of requests. */
+  /** What the partition has been denied since it last called `settle`: a slot, or a slot together with a rate token. */
   refused: 'slot' | 'slot-and-rate' | null;
 }
 
@@ -74,6 +78,10 @@ class AgentLimits {
     this.#takeRate = takeRate;
   }
 
+  /**
+   * Whether the partition may start an attempt now. `running` is its current number of attempts. A resumed handler (`isResumed`)
+   * needs no rate token.
+   */
   take(share: Share, running: number, isResumed: boolean, now: number): boolean {
     const needsRate = !isResumed && this.#agent.rateLimit !== undefined;
     const isReusing = running < share.running && !needsRate && now - share.turnAt < SLICE_MS;
@@ -81,6 +89,8 @@ class AgentLimits {
     const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#granted > 0);
     const next = this.#next();
     const rank = next === undefined ? 0 : share.priority - next.priority;
+    // A higher priority than that of the next waiting partition wins, and a lower one loses. At equal priority, the partition
+    // must be reusing its own slot, or have the turn, or be first in line.
     if (!isAvailable || rank < 0 || !(rank > 0 || isReusing || (this.#turn ?? next ?? share) === share)) {
       share.refused = needsRate ? 'slot-and-rate' : 'slot';
       return false;
@@ -101,6 +111,7 @@ class AgentLimits {
     this.#wakeNext();
   }
 
+  /** Gives the turn to the next waiting partition if a slot is free. If all of them lack a rate token, requests more tokens. */
   #wakeNext(): void {
     if (this.#turn !== null || this.#waiting.size === 0 || this.#running >= this.#agent.atOnce) return;
     this.#turn = this.#next() ?? null;
@@ -114,7 +125,10 @@ class AgentLimits {
     });
   }
 
-  /** Of the waiting partitions that a free slot would help, the first with the highest priority. */
+  /**
+   * The waiting partition with the highest priority, ignoring those that lack a rate token. On a tie, the one that is first in
+   * line.
+   */
   #next(): Share | undefined {
     let next: Share | undefined;
     for (const [share, needsRate] of this.#waiting)

@@ -25,7 +25,10 @@ export interface OpenPartitionOptions extends Omit<PartitionOptions, 'limits'> {
   readonly fleet: string;
   readonly link: PartitionLink;
   readonly limits: NodeLimits;
-  /** Composes the fleet for this partition. `stopping` is aborted once the partition starts no more handlers. */
+  /**
+   * Builds the options of this partition's flow from the fleet's definition. `stopping` is aborted once the partition starts no
+   * more handlers.
+   */
   readonly compose: (stopping: AbortSignal) => ComposedFleet;
   readonly onEvent: ((event: FleetEvent) => void) | undefined;
   /** What the node adds to the options of the flow. */
@@ -42,7 +45,7 @@ export interface OpenPartition {
   close(): Promise<void>;
 }
 
-/** The agents and contracts of a composed fleet. */
+/** The agents of a composed fleet, with its input contracts (`takes`) and output contracts (`says`). */
 export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
   return { agents: options.agents.map(({ plan }) => plan), takes: options.inputs ?? [], says: options.outputs ?? [] };
 }
@@ -60,6 +63,8 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
   const host = fleetHost.flow.then((flow) => flow.host);
   const { blobs } = setup.internals.backend;
   const forwarder = new Forwarder(number, link, host, blobs, ended.signal);
+  // Called when the node has a free concurrency slot for this partition. `LookIntent` makes the flow actor look for messages to
+  // start.
   const wake = (): void => {
     host
       .then((open) => open.say(contracts.LookIntent, {}, { priority: 0 }))

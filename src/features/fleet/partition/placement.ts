@@ -25,9 +25,9 @@ export function dividePartitions(fleet: string, agents: readonly Placed[], count
 }
 
 /**
- * The partitions to append for placements that have none yet. Each placement gets the share that it would have in a new fleet of
- * `created` partitions. Only a node whose `labels` match one of them adds any, so that a mistyped label leaves no partition
- * without a node.
+ * Returns the placements of the partitions to append, for agents whose placement has no partition yet. Each such placement gets
+ * as many partitions as it would have in a new fleet of `created` partitions. The result is empty unless this node's `labels`
+ * match one of the new placements, so that a mistyped label does not create partitions that no node can own.
  */
 export function addedPartitions(
   agents: readonly Placed[],
@@ -47,7 +47,10 @@ export function addedPartitions(
   return added.flatMap((placement) => Array.from({ length: share }, () => placement));
 }
 
-/** Maps agents to their partitions. `before` has the placement with which each agent first ran; throws if one has changed. */
+/**
+ * Maps agents to partitions. In the result, `placed` has the partitions of each agent with a placement, and `common` those for
+ * all other agents. `before` has the placement with which each agent first ran. Throws if an agent's placement has changed.
+ */
 export function buildLayout(
   fleet: string,
   agents: readonly Placed[],

@@ -23,7 +23,10 @@ export interface SentInput extends Input {
 
 export type PartitionRequest =
   | AccessRequest
-  /** Submits inputs. `via` lists the partitions to which some of them are forwarded; the answer waits until those have them. */
+  /**
+   * Submits inputs. `via` lists the other partitions to which some inputs must be forwarded. The answer waits until they have
+   * arrived there.
+   */
   | { readonly op: 'send'; readonly inputs: readonly SentInput[]; readonly via: readonly number[] }
   /** Long-polls for results. It answers as soon as one of the messages has ended, or after a short timeout. */
   | { readonly op: 'results'; readonly ids: readonly string[] }
@@ -37,9 +40,10 @@ export type PartitionRequest =
   | { readonly op: 'state'; readonly owner: string }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
-  /** The content of a blob that a later transfer refers to. */
+  /** The content of a blob that a later `transfer` request, which forwards messages from another partition, refers to. */
   | { readonly op: 'blob'; readonly value: Json }
-  // The remaining requests go to the first partition, which has the output log and the flags.
+  // The remaining requests go to the first partition, which stores the feature flags, the log of the fleet's outputs and its
+  // subscribers' cursors.
   | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string }
   | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }

@@ -10,6 +10,10 @@ import { takeBatch, isTransientPartitionError, type Outcome } from './requests.t
 const POLL_MS = 1_000;
 const FORGET_MS = 30_000;
 
+/**
+ * `polls` wakes the polls that wait for this message. `isWanted` is set by each poll and cleared by each sweep, so a watch that
+ * is not polled between two sweeps is dropped.
+ */
 interface Watch {
   readonly stop: AbortController;
   readonly polls: Set<() => void>;

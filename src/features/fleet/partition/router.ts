@@ -1,6 +1,7 @@
 /**
  * Presents the partitions of a clustered fleet as one flow, by routing each call to the node that owns the partition. A message's
- * home is the partition at which it entered; its number is encoded in the message's id.
+ * home partition is the one at which it entered the fleet, and is encoded in the message's id. Partitions forward work to each
+ * other in transfers. The fleet's outputs are all stored in `OUTPUT_PARTITION`.
  */
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
@@ -55,6 +56,7 @@ export interface RouterOptions {
   readonly link: PartitionLink;
   readonly layout: Layout;
   readonly plan: FlowPlan;
+  /** Records which partition each idempotency key was first sent to, so that duplicates go to the same partition. */
   readonly claim: ClaimKeys;
   /** The state directory whose key signs approvals. */
   readonly home?: string;
@@ -66,7 +68,7 @@ export class FleetRouter {
   readonly methods: RoutedMethods;
   readonly log: OutputLog;
   readonly access: MessageAccess;
-  /** For the fleet's own components, whose inputs are already validated. */
+  /** The calls that the fleet's own components use. Unlike `methods`, they do not validate inputs. */
   readonly calls: AgentCalls = {
     submit: (input) => this.#sender.send(requireInputContract(this.#inputs, input.type), { ...input, isCall: true }),
     result: (id, signal) => this.#result(id, signal),
@@ -81,7 +83,7 @@ export class FleetRouter {
   readonly #sender: Sender;
   readonly #layout: Layout;
   readonly #pollers: ResultPoller[] = [];
-  /** By message: the last signal in flight, so that the next one does not overtake it. */
+  /** The last signal in flight for each message id, so that the next signal does not overtake it. */
   readonly #signals = new Map<string, Promise<boolean>>();
 
   constructor({ link, layout, plan, claim, stopping, home }: RouterOptions) {
@@ -116,7 +118,10 @@ export class FleetRouter {
     this.methods = methods as RoutedMethods;
   }
 
-  /** Queries an actor. The query goes to the home of the message in the question's `id`, or else to the first partition. */
+  /**
+   * Queries the actor `room`. If the question has a message `id`, it goes to that message's home partition, and otherwise to the
+   * first partition.
+   */
   async ask(room: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
     return this.#link.request(anId(id, 'id') === null ? await this.#homePartition(id as string) : 0, {
@@ -165,7 +170,8 @@ export class FleetRouter {
     const mayBeImported = home !== 0 && this.#layout.common.length === 1;
     return poll(home).catch(async (error: unknown) => {
       if (mayBeImported && isNotFound(error)) return poll(0);
-      // The message's dead letter may since have been retried in the partition that handles it.
+      // The message may have become a dead letter and since been retried. Its result is then in the partition that handles it.
+      // `parts` has the message's state at each receiving agent, and `isOffered` marks the agent that returns the result.
       const parts = error instanceof MessageFailedError ? await this.access.parts(id) : [];
       const part = parts.find(({ isOffered }) => isOffered || parts.length === 1);
       if (part === undefined || part.partition === home) throw error;
@@ -204,13 +210,14 @@ export class FleetRouter {
   }
 
   /**
-   * Sends a signal or a cancellation to one partition after another, until one has the message open. The home partition comes
-   * first. It reaches all work of an input, but a retried dead letter or an emitted message can be anywhere.
+   * Sends a signal or a cancellation to one partition after another, until one accepts it because the message is unfinished
+   * there. The home partition is tried first, since it forwards the request to wherever an input is handled. A retried dead
+   * letter or a message that a handler emitted can be in any partition.
    */
   async #sendWhereOpen(id: string, request: PartitionRequest): Promise<boolean> {
     const home = await this.#homePartition(id);
-    // A partition journals even a signal that it does not accept. With regions, ask first, so that the data stays out of other
-    // regions.
+    // A partition writes a signal to its journal even if it rejects it. If the fleet spans regions, first ask whether the
+    // partition would accept the signal, so that its data stays out of other regions.
     const asksFirst = request.op === 'signal' && this.#link.all.some((one) => this.#link.crossesRegions(0, one));
     const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'takes-signal', id } } as const;
     for (const partition of [home, ...this.#link.all.filter((one) => one !== home)]) {
@@ -222,8 +229,8 @@ export class FleetRouter {
   }
 
   /**
-   * Waits until the fleet is idle. If no partition received a transfer between two rounds, there was a moment at which none had
-   * work.
+   * Waits until the fleet is idle. Each partition answers when it is idle, with the number of transfers that it has received. If
+   * those numbers are equal in two rounds, there was a moment at which no partition had work.
    */
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
