@@ -1,7 +1,10 @@
 /**
  * Delivers inputs to their partitions in a cluster, in the order in which they were sent. Each partition has one batch in flight,
- * which is retried until it is acknowledged; the ids and idempotency keys in it make a retry harmless. A lane is a sequence of
- * messages that one agent must handle in order.
+ * which is retried until it is acknowledged. The batch's ids and idempotency keys make a retry harmless.
+ *
+ * A lane is a sequence of messages that one agent must handle in order: those with one ordering key, or all of its messages if
+ * its `order` is `'all'`. To claim an idempotency key is to record, for the whole cluster, the partition that the key was first
+ * sent to.
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -29,8 +32,8 @@ export interface KeyClaim {
 }
 
 /**
- * Records the partition of each idempotency key, and returns the one that the key was first claimed for. A duplicate is sent
- * there, where it is recognised.
+ * Claims idempotency keys. Returns for each key the partition of its first claim. A duplicate input is sent to that partition,
+ * which recognises it.
  */
 export type ClaimKeys = (claims: readonly KeyClaim[]) => Promise<readonly number[]>;
 
@@ -39,13 +42,13 @@ interface Send extends PromiseWithResolvers<Receipt> {
   partition: number;
   readonly chars: number;
   /**
-   * Whether its idempotency key must be claimed. Its partition depends on its ordering key, so a message with the same
-   * idempotency key may have gone to another.
+   * Whether the input's idempotency key must be claimed. That is so when the ordering key chooses the partition, because a
+   * duplicate with a different ordering key would otherwise go to a different partition.
    */
   readonly needsClaim: boolean;
   /** For each receiving agent that keeps an order: the lane's name, and the partition that owns the lane. */
   readonly lanes: readonly (readonly [lane: string, owner: number])[];
-  /** Set while it waits for an earlier input. */
+  /** Set while the input waits for an earlier one in its lane. Resolves when the input has been queued. */
   queued: Promise<void> | null;
 }
 
@@ -58,12 +61,15 @@ export class Sender {
   readonly #link: PartitionLink;
   readonly #layout: Layout;
   readonly #claim: ClaimKeys;
-  /** The receiving agents, by contract type. An input enters at the partition of the first. */
+  /**
+   * The receiving agents, by contract type. The first agent in each list determines the partition to which an input is sent.
+   * Agents that are restricted to certain nodes (`layout.placed`) come first, and then those that order all their messages.
+   */
   readonly #receivers = new Map<string, FlowAgent[]>();
   readonly #unclaimed: Send[] = [];
   /** The inputs to send, by partition. A batch stays in its queue until it is acknowledged. */
   readonly #queues: Send[][] = [];
-  /** By lane: the last input that is not acknowledged. */
+  /** The last unacknowledged input of each lane. */
   readonly #last = new Map<string, Send>();
 
   constructor(link: PartitionLink, layout: Layout, agents: readonly FlowAgent[], claim: ClaimKeys) {
@@ -75,6 +81,7 @@ export class Sender {
       for (const { type } of agent.takes) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent]);
   }
 
+  /** Chooses the input's partition and queues the input. Resolves when the partition has acknowledged it. */
   send(contract: Contract, input: SentInput): Promise<Receipt> {
     const layout = this.#layout;
     const receivers = this.#receivers
@@ -84,8 +91,8 @@ export class Sender {
       )
       .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
     const key = readOrderingKey(contract, input.value);
-    // A message must be findable by its sender-chosen id alone, so that id determines its partition, which also recognises a
-    // duplicate.
+    // `name` is the id that the sender chose, if that id also serves as the idempotency key. The partition is then derived from
+    // the name, so that the message can be found by its name alone and a duplicate goes to the same partition.
     const name =
       input.options?.name === undefined || input.idempotencyKey !== boundedKey(idempotencyKeyForName(input.options.name)!)
         ? undefined
@@ -103,6 +110,7 @@ export class Sender {
       }),
       queued: null,
     };
+    // While any claim is pending, later inputs wait behind it, so that their order is kept.
     if (!send.needsClaim && this.#unclaimed.length === 0) this.#enqueueInOrder(send);
     else if (this.#unclaimed.push(send) === 1) queueMicrotask(() => void this.#claimAll());
     return send.promise;
@@ -124,7 +132,10 @@ export class Sender {
     }
   }
 
-  /** Queues an input. If its predecessor in a lane goes to another partition, it first waits until that has arrived. */
+  /**
+   * Queues an input, after writing its partition into the last two digits of its id. If the previous input of a lane goes to a
+   * different partition, this input waits until that partition has acknowledged it.
+   */
   #enqueueInOrder(send: Send): void {
     const { input, partition } = send;
     const id = (input.id.slice(0, -2) + partition.toString(16).padStart(2, '0')) as Id;

@@ -1,6 +1,7 @@
 /**
- * Answers the requests for one open partition of a clustered fleet. They come from the nodes' routers, and from other partitions
- * that transfer messages to it.
+ * Answers the requests for one open partition of a clustered fleet. They come from any node's API calls, and from other
+ * partitions that forward (transfer) messages to this one. An answer is a `value`, an `error`, `pending` (still running) or
+ * `again` (cannot be served now). After the last two, the sender repeats the request.
  */
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
@@ -48,7 +49,10 @@ export class PartitionServer {
   readonly #results: ResultWatch;
   readonly #messages: AccessServer;
   readonly #jobs = new Jobs();
-  /** The requests in progress, by token. A repeat shares the one that is still running. */
+  /**
+   * The requests in progress, by the token that the sender keeps across repeats. A repeat waits for the running request instead
+   * of starting it again.
+   */
   readonly #running = new Map<unknown, Promise<PartitionAnswer>>();
 
   constructor(served: ServedPartition) {
@@ -162,6 +166,7 @@ export class PartitionServer {
     for (const one of outcomes)
       if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded'))
         throw decodeError(one.error);
+    // `via` lists the partitions to which some inputs are forwarded. Answer only once they have arrived there.
     if (via.length > 0) await client.transferred(via);
     return outcomes;
   }

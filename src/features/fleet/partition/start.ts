@@ -1,6 +1,6 @@
 /**
- * Sets up the partitions of a clustered fleet on a node: one leased host for each partition, which the node may come to own, and
- * the router that reaches all partitions wherever they are open.
+ * Sets up the partitions of a clustered fleet on a node. Each partition is a `LeasedHost`, which the node opens only while it
+ * holds that partition's lease. `FleetRouter` sends calls to all partitions, on whichever node they are open.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,7 +31,9 @@ import { FleetRouter, type RoutedMethods } from './router.ts';
 import { mergeStatus } from './status.ts';
 import { FleetTables } from './tables.ts';
 
-const ASK_MS = 10_000; // a partition answers within two seconds, if only with `pending`
+// A running partition replies within two seconds, even if only to say that the request is still in progress.
+const ASK_MS = 10_000;
+/** The least time for which a request waits for an unavailable partition. */
 const PATIENCE_MS_MIN = 30_000;
 const EXPIRE_EVERY_MS = 600_000;
 const RATE_RETRY_MS = 5_000;
@@ -43,7 +45,10 @@ export interface PartitionServices {
   readonly telemetry: Metrics;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
-  /** Shares the budgets of an open partition with the others. */
+  /**
+   * Connects an open partition to the budgets that all partitions share. `lost` is aborted when the node loses the partition's
+   * lease.
+   */
   readonly budgets?: (
     host: string,
     lost: AbortSignal,
@@ -61,10 +66,11 @@ export interface Partitions {
   readonly calls: FleetRouter['calls'];
   readonly access: FleetRouter['access'];
   readonly readState: FleetRouter['readState'];
-  /** Covers only the partitions that this node owns. */
+  /** Like `flow`, but only for the partitions that this node owns. */
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
@@ -96,6 +102,7 @@ export async function startPartitions(
   const flags = clusterFlags(node, link);
   const canaries = definition.agents.flatMap((one) => (one.plan.next === undefined ? [] : [one.plan]));
   if (canaries.length > 0) void (await import('./canaries.ts')).alignCanaries(node, link, canaries);
+  // Lets the agents that bid for work (shards) be compared by their state and load across partitions.
   const shards: ShardProbe = {
     home: node.home,
     layout,
@@ -157,6 +164,8 @@ export async function startPartitions(
       compose: (until) => compose(until, own, number),
       onEvent,
       budgets,
+      // Tells the flow whether the previous owner crashed, and whether it was then running a message alone (`isolate`) to find
+      // the cause of earlier crashes.
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
       internals: {
@@ -208,6 +217,7 @@ export async function startPartitions(
   };
 }
 
+/** Periodically deletes expired claims. A claim records the partition that an idempotency key was first sent to. */
 async function expireClaims(tables: FleetTables, node: ClusterNode, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     await tables.expireClaims().catch((error: unknown) => {

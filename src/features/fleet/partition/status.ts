@@ -1,7 +1,10 @@
 /** Merges the statuses of a clustered fleet's partitions into the status of the whole fleet. */
 import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../../flow/core/index.ts';
 
-/** Counts are summed. A latency is the highest of any partition. */
+/**
+ * Counts are summed, and a latency is the highest of any partition. In a status, `whole` has the end-to-end figures of the fleet,
+ * and `pressed` indicates backpressure.
+ */
 export function mergeStatus(parts: readonly FlowStatus[]): FlowStatus {
   const agents = Map.groupBy(
     parts.flatMap((part) => part.agents),
@@ -27,7 +30,10 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
   return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), release: mergeRelease(parts), budget: mergeBudget(parts) };
 }
 
-/** Merges the state of an agent's canary version. It stays `trying` until every partition has the same verdict. */
+/**
+ * Merges the state of an agent's canary. It stays `trying` until every partition has promoted it, or every partition has rolled
+ * it back. `now` and `next` are the statistics of the current version and of the canary.
+ */
 function mergeRelease(parts: readonly AgentStatus[]): AgentStatus['release'] {
   const all = parts.flatMap(({ release }) => release ?? []);
   const same = all.filter(({ edition }) => edition === all[0]!.edition);
@@ -37,6 +43,7 @@ function mergeRelease(parts: readonly AgentStatus[]): AgentStatus['release'] {
   return { ...shown, state, now: sumTallies(same.map(({ now }) => now)), next: sumTallies(same.map(({ next }) => next)) };
 }
 
+/** Sums the partitions' spending. An exhausted budget with a time window (`perMs`) resumes when the next window starts. */
 function mergeBudget(parts: readonly { readonly budget: BudgetStatus | null }[]): BudgetStatus | null {
   const accounts = parts.flatMap(({ budget }) => budget ?? []);
   const amount = (name: 'used' | 'total' | 'reserved'): BudgetStatus['used'] => ({

@@ -1,7 +1,9 @@
 /**
- * The PostgreSQL tables that the partitions of a clustered fleet share: the partitions' placements (required node labels), the
- * partition that each idempotency key was claimed for, the agents' rate limits, and the contracts that each fleet offers to
- * others.
+ * The PostgreSQL tables that the partitions of a clustered fleet share. They hold:
+ * - placements: the labels that a node must have to own a partition or run an agent
+ * - claims: the partition that each idempotency key was first sent to, so that a duplicate is sent there too
+ * - the state of the agents' rate limits
+ * - offers: the contracts for which other fleets may call each fleet
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
@@ -30,8 +32,8 @@ const MIGRATIONS = [
   ) WITH (fillfactor = 20)`,
 ];
 
-// A claim lasts 25 hours, so that it outlives the partition's own record of the key, which lasts a day from the message's
-// arrival.
+// Inserts claims, and returns the partition of each. An existing claim wins unless it has expired. A claim lasts 25 hours, so
+// that it outlives the partition's own record of the key, which lasts a day from the message's arrival.
 const CLAIM = `INSERT INTO skein.fleet_key AS k SELECT hash, partition, now() + interval '25 hours'
   FROM unnest($1::uuid[], $2::smallint[]) AS claim (hash, partition) ORDER BY hash
   ON CONFLICT (hash) DO UPDATE SET
@@ -42,10 +44,12 @@ const EXPIRE_MAX = 10_000;
 const EXPIRE = `DELETE FROM skein.fleet_key WHERE hash IN
   (SELECT hash FROM skein.fleet_key WHERE expires_at < now() LIMIT ${EXPIRE_MAX} FOR UPDATE SKIP LOCKED)`;
 
-const GRANT_MS = 50; // a node takes this much time's worth of attempts at once, as far as the burst allows
-const RESERVE_MS = 1_000; // how far ahead a node may reserve attempts; reserving makes the nodes take turns
+const GRANT_MS = 50; // a node requests at once as many attempts as the rate allows in this time, up to the burst size
+const RESERVE_MS = 1_000; // how far into the future a node may reserve attempts; reservations make the nodes take turns
 const NOW_MS = 'extract(epoch FROM statement_timestamp())::numeric * 1000';
-// The generic cell rate algorithm (GCRA). $4 is the time that the attempts use up, and $5 that of a whole burst.
+// Reserves attempts with the generic cell rate algorithm (GCRA). $4 is the number of attempts times the interval between two
+// attempts, and $5 is the burst size times that interval. Returns how long to wait, or no row if the wait would exceed
+// `RESERVE_MS`.
 const TAKE_RATE = `INSERT INTO skein.fleet_rate AS r VALUES ($1, $2, $3, ${NOW_MS} + $4::numeric)
   ON CONFLICT (fleet, agent, "limit") DO UPDATE SET due_ms = greatest(r.due_ms, ${NOW_MS}) + $4::numeric
     WHERE r.due_ms + $4::numeric - $5::numeric <= ${NOW_MS} + ${RESERVE_MS}
@@ -70,8 +74,8 @@ export class FleetTables {
   }
 
   /**
-   * Registers the fleet's definition: stores new placements, checks it against the stored ones, and publishes its offers.
-   * `labels` are the node's.
+   * Registers the fleet's definition: checks its placements against the stored ones, adds partitions for new placements, and
+   * publishes its offers. `count` is the number of partitions at the fleet's creation, and `labels` are this node's labels.
    */
   async register(
     { agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>,

@@ -1,6 +1,7 @@
 /**
- * The timer behind a fleet's cron schedules. It only sends the current time to the fleet when a schedule is due; the schedule's
- * agent decides which ticks to emit (see `schedules.ts`).
+ * The timer behind a fleet's cron schedules. When a schedule is due, it only sends the current time to the fleet, in a
+ * `ClockReport` message. A built-in agent (in `schedules.ts`) then emits a message for each tick, or scheduled time, that has
+ * passed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../../flow/index.ts';
@@ -25,6 +26,7 @@ export async function runTimetable(
     }
     const next = timetable.next(now);
     if (next === null) return;
+    // Stop sleeping early if the clock was set back by more than `CORRECTION_MS`.
     while (Date.now() < next && Date.now() > now - CORRECTION_MS && !signal.aborted)
       await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), undefined, { signal }).catch(() => {});
   }

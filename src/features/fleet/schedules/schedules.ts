@@ -1,6 +1,7 @@
 /**
- * Cron schedules. A timer outside the fleet only reports the time. The system agent `skein-schedule` compares it with the stored
- * time of the last report, and commits the ticks in between together with the new time, so no tick is emitted twice.
+ * Cron schedules. A tick is one of the times that a cron expression matches. A timer outside the fleet only reports the current
+ * time. The system agent `skein-schedule` compares it with the stored time of the last report, and emits a message for each tick
+ * in between. The messages and the new time are committed together, so no tick is emitted twice.
  */
 import { Cron } from 'croner';
 import { InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
@@ -45,7 +46,10 @@ export const aSchedule: OptionRule = is.shape<Schedule>({
   name: is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, dots, hyphens and underscores'),
 });
 
-/** Reports the time to a schedule. Send it when the fleet opens and at each `next` time. */
+/**
+ * The message that reports the current time to a schedule. Send it when the fleet opens, and at each time that `Timetable.next`
+ * returns.
+ */
 export const ClockReport: Contract<{ schedule: string; now: number }> = defineContract(
   'skein.intent.schedule.v1',
   Type.Object({ schedule: Type.String(), now: Type.Integer() }),

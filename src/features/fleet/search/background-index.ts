@@ -1,6 +1,6 @@
 /**
- * Keeps the message search index of an embedded fleet close to its journal. It starts a worker thread only while there is much to
- * index.
+ * Updates the message search index of an embedded fleet in the background, so that it does not fall far behind the journal. It
+ * starts a worker thread only when there is much to index, which it estimates from the growth of the ledger.
  */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';

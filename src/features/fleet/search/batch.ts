@@ -1,8 +1,10 @@
 /**
- * Applies journaled commits to rows of a partition's message search index, and collects the resulting changes. Does no I/O.
+ * Applies journaled commits to the rows of a partition's message search index, and collects the resulting changes. Does no I/O.
  *
- * A row is an item: one message at one agent, with the key `<agent>/<message id>` (an id has 32 characters). Its position orders
- * it by time, and is offset by `OPEN_POSITION` while the message is unfinished.
+ * A row describes an item, which is one message at one agent. An item's key is `<agent>/<message id>`, and an id has 32
+ * characters. A row's `position` is its unique sort key: the time in milliseconds times `POSITIONS_PER_MS`, plus a counter.
+ * `OPEN_POSITION` is added while the message is unfinished, so that unfinished messages sort last. A row's `letter` is the key of
+ * the message's dead letter, or null.
  */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import {
@@ -26,7 +28,7 @@ export function parseRow({ position, id, letter, value }: IndexRow): IndexedRow 
 export class IndexBatch {
   /** The last position that was assigned, without `OPEN_POSITION`. */
   position: number;
-  /** The rows before the batch, and (`#rows`) after it, by item key. */
+  /** The rows by item key. `#stored` has them as they were before the batch, and `#rows` as they are after it. */
   readonly #stored: ReadonlyMap<string, IndexedRow>;
   readonly #rows: Map<string, IndexedRow>;
   readonly #itemOfLetter = new Map<string | null, string>();
@@ -39,11 +41,18 @@ export class IndexBatch {
     for (const [item, { letter }] of this.#stored) this.#itemOfLetter.set(letter, item);
   }
 
+  /**
+   * Applies one commit. A null entry in `items` means that the message has ended. It counts as completed if its handler is in
+   * `returned`, and otherwise as cancelled, unless a dead letter in `letters` then marks it as failed. `views` has the final
+   * attributes of the ended messages.
+   */
   apply({ at, items, letters, returned, views }: MessageCommit): void {
     this.position = Math.max(this.position, at * POSITIONS_PER_MS);
     const ended: IndexedRow[] = [];
     for (const [item, entry] of items) {
       const known = this.#rows.get(item);
+      // Records the current entry of a message. If the message was forwarded to another partition, its row is kept only to make
+      // its idempotency key searchable.
       if (entry !== null) this.#update(item, entry, known);
       else if (known !== undefined && known.position >= OPEN_POSITION) {
         const { isCancelled, attributes } = known.entry;
@@ -67,6 +76,10 @@ export class IndexBatch {
     this.#rows.set(`${entry.agent}/${id}`, { position, id, letter: null, entry });
   }
 
+  /**
+   * Returns the rows to remove and to add. `secret` is the key for hashing search terms. A finished message without a dead letter
+   * is left out if it is older than the time `prunedBefore`, or if `isListed` hides it from searches.
+   */
   changes(secret: Secret, prunedBefore: number): Pick<IndexChange, 'removed' | 'added'> {
     const hashes = new Map<string, number>();
     const hash = (term: string): number => hashes.get(term) ?? hashes.set(term, hashTerm(secret, term)).get(term)!;
@@ -97,12 +110,14 @@ export class IndexBatch {
 
   #fail(letter: DeadLetter, ended: readonly IndexedRow[]): void {
     const { id: own, entry: failure } = letterEntry(letter);
-    // The dead letters of earlier releases do not name their message, so look for it among those that ended in the same commit.
+    // A dead letter names its message in `resume`, but those of earlier releases lack that field. For them, look for the message
+    // among those that ended in the same commit.
     const candidates = (letter.resume === undefined ? ended : [])
       .map(({ id, entry }) => this.#rows.get(`${entry.agent}/${id}`)!)
       .filter(({ id, entry }) => entry.agent === failure.agent && (entry.correlation ?? id) === failure.correlation)
       .filter(({ entry }) => entry.state !== 'failed');
-    // Prefer a message that ended without a result. Otherwise it is one whose handler returned an invalid result.
+    // Prefer a message that ended without a result, which `apply` has marked as cancelled. Failing that, a letter with the reason
+    // `invalid` belongs to a message whose handler returned an invalid result.
     const source =
       candidates.find(({ entry }) => entry.state === 'cancelled') ?? (letter.reason === 'invalid' ? candidates[0] : undefined);
     const id = source?.id ?? own;

@@ -34,7 +34,8 @@ export interface MessageCommit {
   /** The items whose handlers returned normally. In a stored outcome, the field `said` marks that. */
   readonly returned: Set<string>;
   /**
-   * The final published state of items that ended. A handler's last attributes may be only here, and in no record of its item.
+   * By item key: the last state that an ended message published for clients (its view). A handler's final attributes may appear
+   * only here, and not in the item's own record.
    */
   readonly views: Map<string, EndedView>;
 }
@@ -66,12 +67,18 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
     const record: unknown = value === null ? null : JSON.parse(decrypt(value));
     if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
     else if (table === ITEM_TABLE) commit.items.push([key, record === null ? null : itemEntry(key, record as Json, keys)]);
+    // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key.
     else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX))
       commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, record as EndedView);
   }
   return commit;
 }
 
+/**
+ * Builds the index entry from an item's stored record. `keys` maps message ids to idempotency keys. `view.name` is the id that
+ * the sender chose, and an idempotency key that was derived from it is omitted. `toMessageRow` returns null for a message that
+ * was forwarded to another partition.
+ */
 export function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, string | undefined>): Entry {
   const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
     message?: FlowMessage;
@@ -96,7 +103,8 @@ export function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, s
 }
 
 /**
- * The idempotency key that the sender passed, or the value of the contract's idempotency field. Undefined for a generated key.
+ * The idempotency key that the sender passed, or the value of the contract's idempotency field, which is stored as
+ * `<type>/<JSON value>`. Undefined for a generated key, which is the message's id or starts with `again <id>`.
  */
 function chosenKey({ id, idempotencyKey: key, type, data }: Envelope): string | undefined {
   if (key === id || key.startsWith(`again ${id}`)) return undefined;

@@ -37,7 +37,10 @@ export interface Entry {
 /** The key with which terms are hashed. */
 export type Secret = readonly [number, number];
 
-/** Each kind of term has its own prefix. Values of all fields share one, so that free text needs a single lookup. */
+/**
+ * Builds the search terms. Each kind of term has its own one-letter prefix. The values of all fields share the prefix `v`, so
+ * that a free-text search needs only one lookup.
+ */
 export const TERMS = {
   value: (value: string | number | boolean): string => `v${normalizeTerm(String(value))}`,
   word: (word: string): string => `w${word}`,
@@ -47,6 +50,7 @@ export const TERMS = {
 
 const hash = new Int32Array(2);
 
+/** The terms under which an entry is indexed. An entry that `isListed` hides from searches has none. */
 export function indexTerms(entry: Entry): string[] {
   if (entry.isForwarded === true) return [TERMS.forwarded(entry.idempotencyKey!)];
   if (!isListed(entry)) return [];
@@ -101,7 +105,10 @@ export function letterEnvelope({ bytes }: DeadLetter): Partial<Envelope> {
   }
 }
 
-/** The agent of a fleet or flow that a dead letter was addressed to, if any. */
+/**
+ * The agent of a fleet or flow that a dead letter was addressed to, if any. The kind `own` marks a message that a host sent to
+ * itself.
+ */
 export function letterAgent({ kind, audience }: DeadLetter): string | undefined {
   return kind === 'own' ? audience.split(`/${FLOW_ACTOR}/`)[1] : undefined;
 }

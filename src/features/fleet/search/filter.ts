@@ -49,17 +49,20 @@ export function matches(filter: MessageFilter, id: string, at: number, entry: En
   );
 }
 
+/** Hides the values of encrypted fields in an entry. `encrypted` lists the names of those fields. */
 export function maskEncrypted(entry: Entry, encrypted: readonly string[]): Entry {
   if (encrypted.length === 0) return entry;
-  // Masked as a list and not an object, because an encrypted field may itself be called `key` or `error`.
+  // `withoutEncrypted` masks fields by name. Pass a list and not an object, because an encrypted field may itself be called `key`
+  // or `error`.
   const parts: Json = [entry.attributes ?? null, entry.key ?? null, entry.error ?? null];
   const [attributes, key, error] = withoutEncrypted(parts, encrypted) as [Attributes | null, string | null, string | null];
   return { ...entry, attributes: attributes ?? undefined, key: key ?? undefined, error: error ?? undefined };
 }
 
 /**
- * Returns alternative lists of terms. A matching message has all terms of one list, unless it matches by its own id or by an
- * idempotency key that another partition has indexed.
+ * Converts a filter to index lookups. The result is an OR of ANDs: a matching message has all terms of at least one list. The
+ * caller must look up two other kinds of match separately: by the message's own id, and by an idempotency key that only another
+ * partition has indexed.
  */
 export function termLists({ q, id, key, user, attributes = [], error, state, agent, type }: MessageFilter): string[][] {
   const anyForm = (text: string): string[][] => storedForms(text).map((form) => [TERMS.value(form)]);
@@ -77,6 +80,7 @@ export function termLists({ q, id, key, user, attributes = [], error, state, age
     const asState = MESSAGE_STATES.filter((one) => one === normalizeTerm(q)).map((one) => [TERMS.state(one)]);
     conditions.push([...anyForm(q), ...phrase(q), ...asAttribute, ...asState]);
   }
+  // Each condition is a list of alternatives. Return every combination of one alternative from each condition.
   return conditions.reduce((lists, options) => lists.flatMap((list) => options.map((terms) => list.concat(terms))), [[]]);
 }
 

@@ -1,6 +1,7 @@
 /**
  * Updates a partition's message search index from its journal, one page at a time: in the background while the fleet runs, and
- * before every search.
+ * before every search. The index has one row for each item, which is one message at one agent. An item's key ends with the
+ * message's 32-character id.
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,9 +21,11 @@ const REST_PER_WORK = 19;
 const REST_MS_MAX = 2000;
 
 interface IndexerState {
-  /** The key with which terms are hashed. */
+  /** The key with which search terms are hashed. */
   readonly secret: Secret;
+  /** How far the journal has been read. Null at the start. */
   readonly cursor: string | null;
+  /** The last sort position that was given to a row. It is a time in units of 1/`POSITIONS_PER_MS` milliseconds. */
   readonly position: number;
 }
 
@@ -31,12 +34,13 @@ export interface IndexProgress {
   /** The time of the last commit that is indexed. */
   readonly at: number;
   readonly isCurrent: boolean;
+  /** The time before which history has been pruned, or 0. */
   readonly prunedBefore: number;
 }
 
 /**
- * By index name: the last step that this process has queued. Steps are serialized, because concurrent ones would compute the same
- * change.
+ * The last `indexPage` call that this process has queued, by index name. The calls run one at a time, because concurrent calls
+ * would compute the same change.
  */
 const steps = new Map<string, Promise<unknown>>();
 
@@ -75,8 +79,9 @@ function queueStep(partition: PartitionReader, tables: SearchTables): Promise<In
 }
 
 /**
- * Indexes the next page of the journal. Returns null if the index changed meanwhile. Its revision is read before the page, so
- * that a concurrent erasure makes the write fail instead of restoring erased data.
+ * Indexes the next page of the journal. Returns null if the caller must try again, because the index was pruned or changed
+ * meanwhile. The index's `revision` is read before the page, and the write fails if it has changed. A concurrent erasure
+ * therefore cannot be undone by a page that was read before it.
  */
 async function indexPage(partition: PartitionReader, tables: SearchTables): Promise<IndexProgress | null> {
   const { revision, prunedBefore, ...head } = await tables.head();
@@ -107,16 +112,17 @@ async function indexPage(partition: PartitionReader, tables: SearchTables): Prom
 }
 
 /**
- * Whether a dead letter's key is that of a local message, the only kind that can come from a handler. Other keys, such as a
- * timer's, may be arbitrary text.
+ * Whether a dead letter's key is that of a message that the host sent to itself. Only such dead letters can come from a handler.
+ * Other keys, such as a timer's, may be arbitrary text.
  */
 export function isOwnLetter(key: string): boolean {
   return key.startsWith('own/');
 }
 
 /**
- * Drops stale writes from commits that are older than the last pruning. Such a commit was kept for an open message, but also has
- * writes of other messages whose endings were pruned.
+ * Drops stale writes from commits that are older than the pruning time `before`. Pruning keeps such a commit if one of its
+ * messages is unfinished. The commit may also mention other messages, whose later commits were pruned, and these would look
+ * unfinished forever. So only deletions and writes of records that still exist are kept.
  */
 async function withoutPruned(partition: PartitionReader, commits: MessageCommit[], before: number): Promise<MessageCommit[]> {
   const old = commits.filter(({ at }) => at < before);
