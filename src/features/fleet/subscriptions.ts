@@ -24,8 +24,9 @@ export interface SubscribeOptions<C extends Contract = Contract> {
 export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output: FlowOutput) => unknown;
 
 /**
- * An output in the log. `follows` is present where erased outputs leave a gap in the numbers. It is the number of the previous
- * output, or of the last one that retention has deleted.
+ * An output in the log. Outputs are numbered consecutively, so a gap normally means that the consumer has missed outputs that
+ * expired. Erasure also leaves gaps. After such a gap, `follows` gives the number that the consumer's cursor should have: that of
+ * the previous output, or of the last expired one.
  */
 export type LoggedOutput = FlowOutput & { readonly follows?: number };
 

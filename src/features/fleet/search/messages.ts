@@ -1,6 +1,11 @@
 /**
  * Searches a fleet's messages with the indexes of its partitions. Results list the unfinished messages and then the finished
  * ones, each newest first.
+ *
+ * That order is the descending order of the index rows' `position`: the time in milliseconds times `POSITIONS_PER_MS`, plus
+ * `OPEN_POSITION` while the message is unfinished. A partition is identified by the name of its `ledger`. A message that one
+ * partition forwards to another has a row in both, and only the first knows its idempotency key; `forwardedKeys` looks those keys
+ * up.
  */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { isId } from '../../../core/kernel/index.ts';
@@ -53,6 +58,10 @@ export interface Hits {
   readonly isComplete: boolean;
 }
 
+/**
+ * Finds one page of matches. The index yields candidates for each alternative list of search terms (`termLists`), and each
+ * candidate is then checked against the filter. `encrypted` names the fields whose values must stay hidden.
+ */
 export function findMessages(
   source: FleetSource,
   encrypted: readonly string[],
@@ -64,6 +73,7 @@ export function findMessages(
     const ids = [...[filter.id ?? '', normalizeTerm(filter.q ?? '')].filter(isId), ...keys.keys()];
     const search = async (index: OpenIndex): Promise<Hits['hits']> => {
       const { ledger, tables } = index;
+      // The exclusive upper bound of this page. Equal positions in different partitions are ordered by ledger name.
       const end = after === undefined ? Infinity : after.position + Number(ledger > after.ledger);
       const hits = new Map<string, Hits['hits'][number]>();
       const take = (row: IndexedRow): boolean => {
@@ -92,7 +102,10 @@ export function findMessages(
   });
 }
 
-/** Filters dead letters, and adds the message to each match. `source` is null for a host that is not a fleet or flow. */
+/**
+ * Returns the dead letters that match the filter, each with a description of its message. `source` is null for a host that is not
+ * a fleet or flow.
+ */
 export async function matchLetters<T extends { readonly host: string; readonly letter: DeadLetter }>(
   source: FleetSource | null,
   letters: readonly T[],
@@ -149,6 +162,7 @@ function foundMessage({ id, letter, entry }: IndexedRow, at: number, host: strin
   };
 }
 
+/** The ranges of positions that can match the filter's state and times, with the unfinished messages first. */
 function positionRanges({ state, since = 0, until = Infinity }: MessageFilter): (readonly [from: number, below: number])[] {
   const offset = (time: number): number => Math.max(0, Math.min(OPEN_POSITION - 1, Math.ceil(time) * POSITIONS_PER_MS));
   if (state === undefined && since === 0 && until === Infinity) return [[0, OPEN_POSITION + offset(until)]];

@@ -33,6 +33,8 @@ export async function withIndexes<T>(
     try {
       const hasCommits = (await partition.ledgerLength()) > 0;
       const index = await update(partition, stored);
+      // An up-to-date index that has seen no commit, although the ledger has entries, means that the flow keeps no journal. In
+      // every other case the stored index is used.
       if (!hasCommits || index.at > 0 || index.prunedBefore > 0 || !index.isCurrent) return index;
       const tables = searchInMemory(stored);
       opened.push(tables);
@@ -70,8 +72,8 @@ export async function* rowsWith(
 }
 
 /**
- * Finds the inputs with the filter's idempotency key that entered at one partition and were handled in another, which does not
- * know the key. Returns the keys by message id.
+ * Finds the inputs that have the filter's idempotency key and were forwarded from one partition to another. Only the first
+ * partition knows the key, so a search of the second would miss them. Returns the keys by message id.
  */
 export async function forwardedKeys(indexes: readonly OpenIndex[], { q, key }: MessageFilter): Promise<Map<string, string>> {
   const texts = indexes.length === 1 ? [] : [q ?? [], key ?? []].flat().flatMap(storedForms);

@@ -1,7 +1,7 @@
 /**
- * Builds a temporary search index for a flow that keeps no journal, from its ledger and its open messages. The ledger has no keys
- * or attributes, so finished messages lack them. In its entries, `said` marks a completed handler, `gave_up` a failed one, and
- * `took` is the input's type.
+ * Builds a temporary search index for a flow that keeps no journal, from its ledger and its unfinished messages. The ledger has
+ * no ordering keys, idempotency keys or attributes, so finished messages lack them. In a ledger entry, the field `said` marks a
+ * completed handler, `gave_up` marks a failed one, and `took` is the input's type.
  */
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';

@@ -1,7 +1,10 @@
 /**
  * One round of bidding for a request in a fleet. A shard is an agent that competes for requests by quoting a price. This file
- * decides which shards bid, and ranks them by availability, price, load and scope. A `swat` shard works only on open incidents,
- * and a `replica` is a standby.
+ * decides which shards bid, and ranks them by availability, price, load and scope.
+ *
+ * A shard's `terms` are its bidding options. Its `scope` is a set of labels, such as `region: 'eu'`, that are compared with the
+ * request's fields of the same names. A shard of the kind `swat` bids only if the request names an unresolved incident, and a
+ * `replica` is a standby for other shards.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/flag.ts';
@@ -13,7 +16,10 @@ import type { ShardAgent } from './types.ts';
 /** The request that is up for bids. */
 export interface BidRequest {
   readonly message: Pick<FlowMessage, 'id' | 'type' | 'data'>;
-  /** The current values of the shards' goals, which are feature flags, by name. */
+  /**
+   * The current values, by name, of the feature flags that the shards' `bid` functions read. A shard lists those flags as its
+   * `goals`.
+   */
   readonly goals: ReadonlyMap<string, FlagValue>;
   readonly isIncidentOpen: boolean;
 }
@@ -46,6 +52,8 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
     }
     return [];
   });
+  // `rankBids` compares a single `cost`, and also matches scopes. Use as the cost the number of offers that are better by tier,
+  // then price, then load.
   const bids = offers.map((offer) => ({
     ...offer,
     cost: offers.filter(({ tier, price, load }) => (tier - offer.tier || price - offer.price || load - offer.load) < 0).length,

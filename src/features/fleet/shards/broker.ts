@@ -1,6 +1,7 @@
 /**
  * The system agent that receives each request for a fleet's shards (agents that bid for work), collects their bids and calls the
- * winner. The award is a durable step and the call is durable too, so a request is with one shard at a time even if a node fails.
+ * winner. The choice of the winner (the award) and the call are both stored, so only one shard at a time works on a request, even
+ * if a node fails. If the winner fails with `mayReassign`, the remaining shards bid again.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { BROKER_AGENT, readLabel } from '../../flow/core/index.ts';
@@ -18,6 +19,10 @@ const [PAUSE_MS, PAUSE_MS_MAX] = [250, 60_000];
 
 type BrokerContext = Pick<AgentContext, 'message' | 'now' | 'step' | 'sleep' | 'setStatus'>;
 
+/**
+ * What a round of bidding needs. `awards` has this node's recent winners, which count towards their load. `plans` describes all
+ * agents of the fleet.
+ */
 interface Market {
   readonly awards: RecentAwards;
   readonly fleet: string;
@@ -56,8 +61,9 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
 }
 
 /**
- * Holds rounds of bidding until one has a winner, waiting while every interested shard is paused. The recorded steps do not
- * depend on which shards exist, so a deployment can change the shards while requests are open.
+ * Holds rounds of bidding until one has a winner. It sleeps between rounds while every interested shard is paused, as by a halt
+ * or an exhausted budget. The recorded steps do not depend on which shards exist, so a deployment can change the shards while
+ * requests are open.
  */
 async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<BiddingRound> {
   for (let rounds = 0; ; rounds += 1) {
@@ -69,6 +75,11 @@ async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: Bro
   }
 }
 
+/**
+ * Gathers what the bids depend on, and collects them: each shard's load and health (`conditions`), whether the incident that the
+ * request names is unresolved (`swat` shards bid only then), and the feature flags that bids read (`goals`). Throws if every
+ * shard declines.
+ */
 async function holdRound(
   shards: readonly ShardAgent[],
   { fleet, plans, services, awards }: Market,

@@ -1,4 +1,8 @@
-/** Runs a definition that was written for `openShard` as a shard of a fleet. */
+/**
+ * Runs a definition that was written for the standalone `openShard` as a shard of a fleet. Such a definition has handlers for
+ * contracts (`offers`) and for named capabilities (`work`). Its handlers request work from other shards with `need`, which
+ * becomes `ctx.call` here.
+ */
 import { checkArgument, InvalidOptionError, is, MessageFailedError } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
@@ -28,7 +32,8 @@ export function capabilityContract(capability: string): Contract {
 }
 
 /**
- * Makes the `offers` and `work` of a definition for `openShard` a shard of a fleet. Its `kind` and `scope` then take effect.
+ * Converts a definition for `openShard` into a shard of a fleet, which serves the definition's `offers` and `work`. Its `kind`
+ * and `scope` then affect which requests it wins.
  *
  * @throws InvalidOptionError if an option is invalid or works only with `openShard`.
  * @example
@@ -58,7 +63,8 @@ export function shardFromDefinition(definition: ShardDefinition): Agent {
   return shard(name, options, async (input, ctx) => {
     const { capability } = served.find(({ contract }) => contract.type === ctx.message.type)!;
     try {
-      // `busy` keeps the handler from being suspended. It has no durable steps, so resuming it would repeat its effects.
+      // `ctx.busy` keeps the handler from being suspended while it waits. The handler has no durable steps, so resuming it would
+      // repeat its effects.
       return await ctx.busy(Promise.resolve(handlers.get(capability)!(toShardWork(capability, input, ctx))));
     } catch (cause) {
       throw cause instanceof MessageFailedError ? new NonRetryableError(cause.message, { cause }) : cause;
@@ -66,6 +72,7 @@ export function shardFromDefinition(definition: ShardDefinition): Agent {
   });
 }
 
+/** Builds the argument that an `openShard` handler expects. Members that a fleet cannot provide throw when they are used. */
 function toShardWork(
   capability: string,
   input: unknown,

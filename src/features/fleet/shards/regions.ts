@@ -1,6 +1,7 @@
 /**
- * Checks data residency for shards (agents that bid for requests): whether a contract's requests can stay within their region. It
- * depends only on the fleet's definition, so all nodes agree.
+ * Checks data residency for shards (agents that bid for requests): whether a contract's requests can stay within their region. A
+ * shard's `placement` says in which region it runs, and its `scope` says which region's requests it bids for. The check depends
+ * only on the fleet's definition, so all nodes agree.
  */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { ShardAgent } from './types.ts';

@@ -1,4 +1,8 @@
-/** Implements `shard()`, which defines an agent of a fleet that competes with other shards for requests by bidding. */
+/**
+ * Implements `shard()`, which defines an agent of a fleet that competes with other shards for requests by bidding. A shard's
+ * `scope` is a set of labels that are compared with a request's fields. A `geographic` shard runs only on nodes of its scope's
+ * region, and a `swat` shard bids only for requests that name an unresolved incident.
+ */
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
@@ -9,7 +13,7 @@ import { incidentAgent, type IncidentStatus } from './incidents.ts';
 import { checkResidency } from './regions.ts';
 import type { Contracts, FleetShardOptions, Goals, ShardAgent } from './types.ts';
 
-const LABELS_MAX = 7; // `rankBids` compares at most eight labels, and one is reserved for the incident
+const LABELS_MAX = 7; // bids are ranked by at most eight labels, and one of them is reserved for `incident`
 
 const RULES = {
   offers: is.required(is.listOf(aContract, 1)),
@@ -54,6 +58,8 @@ export function shard(
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const placed = kind === 'geographic' && { placement: { ...others.placement, region: scope['region']! } };
   const base = agent(name, { ...others, ...placed }, handler, release);
+  // `terms` holds the options for bidding. `shard` holds the functions that `fleet()` calls to set up bidding, such as `broker`,
+  // which creates the agent that awards requests.
   const defined: ShardAgent = {
     ...base,
     plan: {
@@ -73,6 +79,9 @@ export function shard(
   return defined;
 }
 
+/**
+ * Returns why the options are inconsistent, or null. A contract with the risk `gated` needs a person's approval for each message.
+ */
 function findProblem({ kind, scope = {}, placement, offers }: FleetShardOptions): string | null {
   const { region } = scope;
   if (kind === 'geographic' && region === undefined) return `a geographic shard needs a region, such as scope: { region: 'eu' }`;
@@ -87,6 +96,10 @@ function findProblem({ kind, scope = {}, placement, offers }: FleetShardOptions)
   return null;
 }
 
+/**
+ * Validates the fleet's shards as a group, and returns the built-in agents that they need: the incident tracker, if there is a
+ * `swat` shard.
+ */
 function companions(name: string, agents: readonly Agent[]): Agent[] {
   const byType = shardsByType(agents);
   for (const [type, shards] of byType) {

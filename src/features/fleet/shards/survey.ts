@@ -1,6 +1,6 @@
 /**
  * Surveys the shards of a fleet (agents that bid for requests) before a round of bidding: how busy each is, and which cannot
- * start work.
+ * start work. `ShardProbe` reads the status of each partition. An award is the decision to give a request to a shard.
  */
 import { join } from 'node:path';
 import { withAncestors } from '../../../core/protocol/index.ts';
@@ -80,6 +80,8 @@ async function readConditions(fleet: string, shards: readonly FlowAgent[], probe
       const halt = halts?.inForce(withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes]))[0];
       let pause = halt === undefined ? null : `${halt.order.scope} is ${halt.level}`;
       if (budget?.exhausted === true) pause ??= 'its budget is exhausted';
+      // `placed` lists the partitions of a shard that is restricted to certain nodes. A null status means that the partition did
+      // not answer.
       if (probe.layout?.placed.get(name)?.some((number) => parts[number] === null) === true) pause ??= 'its node does not answer';
       return { open: waiting + busy, failureRate: dead / (done + dead + 2), isBreakerOpen: breaker !== undefined, pause };
     };

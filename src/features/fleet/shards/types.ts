@@ -27,18 +27,30 @@ export interface FleetShardOptions<
 > extends AgentOptions<I, M, O, F> {
   /** The contracts for which it bids. Other shards may offer the same. */
   readonly offers: F;
-  /** `geographic` runs in `scope.region`, `swat` works only on open incidents, and `replica` is a standby. Default: `domain`. */
+  /**
+   * `geographic` runs only on nodes in `scope.region`. `swat` bids only for requests whose `incident` field names an open
+   * incident. `replica` is a standby for other shards. Default: `domain`, an ordinary shard.
+   */
   readonly kind?: fleet.ShardKind;
-  /** Compared with the request's fields of the same names: an equal one ranks the shard higher, and a different one excludes it. */
+  /**
+   * Labels that are compared with the request's fields of the same names. An equal value ranks the shard higher, and a different
+   * value excludes it.
+   */
   readonly scope?: fleet.Scope;
-  /** The most that one message may cost, in US dollars. A higher bid is refused, and a step that does not fit fails. Default: no limit. */
+  /**
+   * The most that one message may cost, in US dollars. A higher bid is refused, and a step that would exceed the limit fails.
+   * Default: no limit.
+   */
   readonly maxCostUsd?: number;
-  /** The strategic goals that `bid` reads, each from `defineFlag()`. They become flags of the fleet. */
+  /**
+   * The feature flags that `bid` reads, each from `defineFlag()`. They become flags of the fleet, so operators can change them.
+   */
   readonly goals?: G;
   /** Estimates the cost in US dollars, or declines with null. It may run on any node, and must have no effects. Default: 0. */
   readonly bid?: (request: DataOf<F[number]>, context: BidContext<G>) => number | null;
 }
 
+/** An agent from `shard()`. `terms` holds its bidding options, and `shard` the functions with which `fleet()` sets up bidding. */
 export interface ShardAgent extends Agent {
   readonly shard: ShardSupport;
   readonly terms: Required<Pick<FleetShardOptions, 'kind' | 'scope' | 'goals' | 'bid'>>;

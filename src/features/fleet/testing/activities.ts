@@ -21,6 +21,10 @@ export class HandlerActivities implements Activities {
     this.#now = now;
   }
 
+  /**
+   * Starts a handler from `#table`. The first of its result, its deadline and its cancellation calls `end`, and later calls are
+   * ignored. The handler can call `renew` to set a new deadline. `fence` is the attempt's fencing token.
+   */
   start({ name, room, key, fence, deadline, payload, idempotencyKey }: ActivityRequest, done: (outcome: Outcome) => void): void {
     const { timeline } = this.#scheduler;
     const id = `${room}/${key}/${fence}`;

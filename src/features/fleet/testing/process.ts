@@ -1,4 +1,8 @@
-/** One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store and clock. */
+/**
+ * One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store and clock. `Scheduler` runs the
+ * events of the `timeline` in virtual time. Every callback is wrapped with `#whileAlive`, so that none runs after a simulated
+ * crash.
+ */
 import { type Acknowledge, type Delivered, Host, ruleGate } from '../../../core/host/index.ts';
 import { type Id, type Json, type Random, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
@@ -21,6 +25,7 @@ export interface Machine {
   readonly address: string;
   readonly home: string;
   readonly store: SimStore;
+  /** The machine's simulated hardware clock. */
   readonly oscillator: Oscillator;
   readonly blobs: Blobs;
   readonly description: FlowDescription;
@@ -139,6 +144,7 @@ export class SimulatedProcess {
     return this.#offer(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge));
   }
 
+  /** Delivers an input to the host, and retries while the host is unavailable or overloaded. A duplicate counts as a success. */
   #offer(what: string, deliver: (acknowledge: Acknowledge) => Delivered): Promise<Json> {
     const { scheduler } = this.#machine;
     return this.#request((resolve, reject) => {
@@ -157,8 +163,8 @@ export class SimulatedProcess {
   }
 
   /**
-   * Counts a request to the host as pending, so that the scheduler keeps running events. A request of a dead process never
-   * settles.
+   * Runs a request to the host, and counts it as pending until it settles, so that the scheduler keeps running events. If the
+   * process has been killed, the promise never settles.
    */
   #request<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     if (!this.#isAlive) return new Promise(() => {});

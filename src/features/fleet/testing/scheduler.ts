@@ -15,6 +15,7 @@ const PATIENCE_MS = 5_000;
 const EVENTS_MAX = 1_000_000;
 const IDLE_MS = 15_000; // `idle()` resolves if nothing is due within this time, which exceeds the longest retry delay
 
+/** A call that the test scenario is awaiting. `what` names it in errors, and `events` counts the events that ran meanwhile. */
 interface Waiter {
   readonly what: string;
   /** Called when nothing is due soon. If it is null, running out of events is a deadlock. */
@@ -60,6 +61,8 @@ export class Scheduler {
     };
     scenario.then(end, end);
     for (await nextTurn(); !state.isOver; await nextTurn()) {
+      // Pause in real time if the scenario awaits nothing, or if a handler is doing real work and has no request to the host.
+      // Otherwise run the next event.
       if (this.#waiters.size === 0) await this.#pause(null);
       else if (this.running > 0 && this.requests === 0 && !this.#isHung) await this.#pause(PATIENCE_MS);
       else this.#step();
@@ -93,6 +96,7 @@ export class Scheduler {
     waiter.reject(new SkeinError('deadlock', `${waiter.what} did not finish ${why}: ${hint}`));
   }
 
+  /** Waits in real time until it is woken. If `ms` passes first, the running handlers count as hung. */
   async #pause(ms: number | null): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const timer = ms === null ? undefined : setTimeout(resolve, ms, true);

@@ -1,4 +1,7 @@
-/** Runs a user's scenario against their own fleet, in virtual time and under seeded faults. */
+/**
+ * Runs a user's scenario against their own fleet, in virtual time and under seeded faults. A `World` is the simulation for one
+ * seed: it holds the fleet's process, and crashes and restarts it.
+ */
 import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { flagValueRule } from '../../flow/flag.ts';
@@ -63,6 +66,10 @@ export async function simulateFleet<T>(
   return runs;
 }
 
+/**
+ * Builds the object through which a scenario uses the fleet. Each call advances virtual time until it has a result.
+ * `world.attempt` repeats a call that a crash interrupted, and `world.deliver` may also send it twice, to simulate a duplicate.
+ */
 function createSimulatedFleet(world: World): SimulatedFleet {
   const { scheduler } = world;
   type Client = SimulatedProcess['engine']['client'];
