@@ -37,7 +37,10 @@ export interface FleetOptions<
   readonly name: string;
   /** The agents, each from `agent()`. */
   readonly agents: A;
-  /** Further contracts that `send` accepts. It always accepts those that agents offer, or receive from no other agent. */
+  /**
+   * Further contracts that `send` accepts. It always accepts the contracts that agents offer, and those that an agent receives
+   * but no other agent emits.
+   */
   readonly inputs?: I;
   /** Further contracts to publish to subscribers. Those that agents emit and no agent receives are always published. */
   readonly outputs?: readonly Contract[];
@@ -53,7 +56,7 @@ export interface FleetOptions<
   readonly flags?: readonly FeatureFlag[];
   /** Topics, and outputs of other fleets, whose records become inputs. At most 64. */
   readonly sources?: readonly (KafkaTopic | JetStreamTopic | FleetTopic)[];
-  /** Topics that outputs are published to, at least once. At most 64. */
+  /** Topics that outputs are published to. Each output is delivered at least once. At most 64 topics. */
   readonly sinks?: readonly (KafkaTopic | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
@@ -63,7 +66,7 @@ export interface FleetOptions<
 export interface FleetMemoryOptions extends Pick<MemoryOptions, 'reranker' | 'onConflict' | 'consensus' | 'nats'> {
   /** By kind of conflict: the rule that resolves it. */
   readonly conflicts?: NonNullable<MemoryOptions['config']>['conflicts'];
-  /** The relations that have one value at a time. Default: `['is']`. */
+  /** The relations for which a subject has only one value at a time, so that two different values conflict. Default: `['is']`. */
   readonly functional?: readonly string[];
 }
 
@@ -73,7 +76,7 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly name: string;
   /** Its agents. */
   readonly agents: readonly Agent[];
-  /** The contracts that start work from outside, without those in `offers`. */
+  /** The contracts that start work from outside, except those in `offers`. */
   readonly inputs: readonly C[];
   /** The contracts that its agents answer, for this fleet's callers and for other shards of the state directory. */
   readonly offers: readonly C[];
@@ -95,7 +98,7 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly sources: readonly Source[];
   /** @internal The topics that it publishes outputs to. */
   readonly sinks: readonly Sink[];
-  /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
+  /** @internal Builds the options of the flow that runs this fleet, connected to the given services. Does no I/O. */
   compose(services: FleetServices): ComposedFleet;
   /**
    * Starts the fleet in this process, and resumes the messages that an earlier process left unfinished. With `store`, the process
@@ -169,7 +172,7 @@ export interface FleetServices {
   readonly remote: RemoteCalls;
   /** Default: every flag has its default. */
   readonly flags?: Pick<FlagStore, 'read'>;
-  /** Default: every shard is idle, and no incident is open. */
+  /** Reads the state of the agents that bid for requests. Default: every such agent is idle, and no incident is open. */
   readonly shards?: ShardProbe;
   /** The id of the fleet's cluster, if it has one. */
   readonly cluster?: string;
@@ -178,11 +181,14 @@ export interface FleetServices {
   readonly mesh?: HandlerMesh | undefined;
 }
 
-/** Lets the broker read the load and the halts of a fleet's shards, the agents that bid for requests. */
+/**
+ * Reads the load and the halts of a fleet's shards, for the broker: the built-in agent that collects their bids and calls the
+ * winner.
+ */
 export interface ShardProbe {
   /** The state directory with the halt record. A simulation has none. */
   readonly home?: string;
-  /** Absent in an embedded fleet. */
+  /** Which partitions run each agent. Absent in an embedded fleet. */
   readonly layout?: Layout;
   /** Rejects if no node holds the partition, or once the signal aborts. */
   status(partition: number, signal: AbortSignal): Promise<FlowStatus>;
@@ -190,10 +196,16 @@ export interface ShardProbe {
   hasState(agent: Agent['plan'], key: string): Promise<boolean>;
 }
 
-/** The hooks that a shard adds to its fleet. They come with the shard, so that a fleet without shards loads none of that code. */
+/**
+ * The functions with which a fleet sets up bidding. Each shard carries them, so that a fleet without shards loads none of that
+ * code. `goals` lists the feature flags that the shard's bids read.
+ */
 export interface ShardSupport {
   readonly goals: readonly FeatureFlag[];
-  /** Called on the first shard of a fleet. Returns the agents to add, and throws if the given ones do not fit together. */
+  /**
+   * Called on the first shard of a fleet. Returns the built-in agents that the shards need, and throws if `agents` are
+   * inconsistent.
+   */
   companions(fleet: string, agents: readonly Agent[]): Agent[];
   /** Throws if requests would leave one of these regions, which have databases of their own. */
   checkResidency(agents: readonly Agent[], regions: readonly string[]): void;

@@ -1,6 +1,6 @@
 /**
- * One simulated run of a fleet: its machine, the processes that succeed each other after crashes, and the faults that the seed
- * determines.
+ * One simulated run of a fleet: its machine (the state that survives a crash), the processes that succeed each other after
+ * crashes, and the faults that the seed determines. `scheduler` runs the events of its `timeline` in virtual time.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -29,7 +29,10 @@ import type { SimulateOptions } from './types.ts';
 import type { HandlerMesh } from '../mesh/handler-methods.ts';
 
 const CRASHES_MAX = 3;
-/** Each seed picks one crash chance and one delay, because a fixed rate finds some bugs much more slowly than a varying one. */
+/**
+ * Each seed picks one of these crash chances per event, and one of the maximum delays below. Varying them finds some bugs much
+ * sooner than a fixed rate does.
+ */
 const CRASH_CHANCES = [0.005, 0.02, 0.05];
 const DELAYS_MS = [0, 5, 200];
 const DUPLICATE_CHANCE = 0.2;
@@ -49,6 +52,10 @@ export class World {
   #process: SimulatedProcess | null = null;
   #opened: PromiseWithResolvers<SimulatedProcess> = Promise.withResolvers();
 
+  /**
+   * Builds the fleet on stand-ins for its memory, remote calls, feature flags and mesh, sets up the machine, and starts the first
+   * process.
+   */
   constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall, onMesh, flags = {} }: SimulateOptions) {
     const { timeline } = this.scheduler;
     const random = seededRandom(`fleet/${seed}`);
@@ -162,6 +169,7 @@ export class World {
     return pendingApprovals([{ name: this.#definition.name, address, store, records: [...this.#approvals.values()] }]);
   }
 
+  /** Approves or rejects a pending request, signed with the simulation's own operator key. */
   async decide(id: string, decision: ApprovalDecision['decision'], comment: string): Promise<void> {
     const request = this.approvals().find((one) => one.id === id);
     if (request === undefined) throw new SkeinError('not-found', `${id} is not waiting for approval`);
@@ -196,16 +204,17 @@ export class World {
     }, this.#failure.reject);
   }
 
-  /** Reports the time to a schedule now and whenever it is due, for as long as the process lives. */
+  /** Sends the current time to a cron schedule, now and whenever the schedule is due, for as long as the process lives. */
   #tick(process: SimulatedProcess, timetable: Timetable): void {
     if (process !== this.#process) return;
     const { now } = this;
-    // The next report covers a failed one.
+    // A failure can be ignored, because the next `ClockReport` emits whatever this one missed.
     process.engine.client.send(ClockReport, { schedule: timetable.name, now }).catch(() => {});
     const next = timetable.next(now);
     if (next !== null) this.scheduler.timeline.after(next - now, () => this.#tick(process, timetable));
   }
 
+  /** Keeps `#approvals` equal to the stored approval requests. `loaded` means that `writes` has all records, after a load. */
   #onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#approvals.clear();
     for (const { table, key, value } of writes) {

@@ -1,6 +1,7 @@
 /**
- * Detects messages that a NATS JetStream stream deleted before a fleet's source read them. The server silently moves a consumer
- * past those, so the fleet stores its own position to compare with.
+ * Detects gaps: messages that a NATS JetStream stream deleted before the fleet read them as inputs. The server silently moves a
+ * consumer past deleted messages. The fleet therefore stores its own position, the last sequence number that it has accounted
+ * for, and checks the numbers that are skipped.
  */
 import type { StreamAPI } from '@nats-io/jetstream';
 import type { Positions, ReportGap } from './types.ts';
@@ -14,7 +15,7 @@ interface GapWatch {
   idle(): Promise<void>;
 }
 
-/** `floor` is the sequence up to which the consumer has acknowledged, or 0. */
+/** Starts watching one subject of a stream. `floor` is the sequence number up to which the consumer has acknowledged, or 0. */
 export async function watchGaps(
   streams: StreamAPI,
   { stream, subject, floor }: { readonly stream: string; readonly subject: string; readonly floor: number },
@@ -27,10 +28,14 @@ export async function watchGaps(
   let listed: readonly number[] = [];
   await positions.advance(key, position);
 
+  // Reports the deleted messages after `position` and up to `until` that are not in `read`. If the stream also has other subjects
+  // (`isShared`), a skipped number may simply belong to one of those. Then only the numbers before the stream's first message
+  // count, and those that the server lists as deleted.
   const reportSkipped = async (read: ReadonlySet<number>, until: number): Promise<void> => {
     const { config, state } = await streams.info(stream);
     const isShared = config.subjects?.join(' ') !== subject;
-    // In such a stream, other consumers delete messages by acknowledging them.
+    // Without `limits` retention, the consumers of the other subjects delete messages by acknowledging them, so a deletion is no
+    // sign of loss.
     if (isShared && config.retention !== 'limits') return;
     const end = isShared ? Math.min(until, state.first_seq - 1) : until;
     const holes = isShared && config.max_msgs_per_subject <= 0 ? (state.num_deleted ?? 0) : 0;

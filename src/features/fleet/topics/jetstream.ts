@@ -1,6 +1,7 @@
 /**
- * The NATS JetStream adapter for a fleet's sources and sinks: reads a subject with a durable consumer, and publishes outputs to
- * one.
+ * The NATS JetStream adapter for a fleet's sources (inputs from outside) and sinks (published outputs): reads a subject with a
+ * durable consumer, and publishes outputs to a subject. A `Session` is one connection, which the caller replaces when it ends. A
+ * gap is a range of messages that were deleted before they were read.
  */
 import type { JsMsg } from '@nats-io/jetstream';
 import { NatsClient } from '../../../runtime/nats/index.ts';
@@ -47,7 +48,7 @@ export async function readJetStream(
       continue;
     }
     last += batch.length;
-    // A delivery was missed; end this session, and the next one reads it first.
+    // A delivery was lost on the way. End this session, so that the next session reads the lost message first.
     if (batch.at(-1)!.info.deliverySequence !== last) return;
     await deliver(batch.map((one) => toRecord(one, Number(one.timestampNanos / 1_000_000n))));
     await gaps.pass(batch.map(({ seq }) => seq));

@@ -1,4 +1,8 @@
-/** The Kafka adapter for a fleet's sources and sinks: reads a topic in a consumer group, and publishes outputs to one. */
+/**
+ * The Kafka adapter for a fleet's sources (inputs from outside) and sinks (published outputs): reads a topic in a consumer group,
+ * and publishes outputs to a topic. A `Session` is one connection, which the caller replaces when it ends. A gap is a range of
+ * records that were deleted before they were read. Partitions in this file are Kafka's.
+ */
 import type * as Kafka from '@platformatic/kafka';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Deliver, KafkaTopic, Publish, ReportGap, Session, TopicRecord } from './types.ts';
@@ -42,8 +46,9 @@ export async function readKafka(source: KafkaTopic, session: Session, deliver: D
   let batch: Kafka.Message[] = [];
   for await (const message of stream) {
     if (batch.push(message) < BATCH_MAX && stream.readableLength > 0) continue;
-    // Commit the fetch position if possible. It is past the marker that ends a transaction, whose later deletion would otherwise
-    // look like a gap.
+    // If everything fetched has been consumed, commit the fetch position instead of the last record's offset plus one. A
+    // transaction ends with an invisible marker that takes up an offset. If the committed offset were before the marker, its
+    // later deletion would look like a gap.
     const fetched = stream.readableLength === 0 && !stream.destroyed ? stream.offsetsToFetch : null;
     const offsets = [...new Map(batch.map((one) => [one.partition, one])).values()].map(({ topic, partition, offset }) => {
       const next = fetched?.get(`${topic}:${partition}`) ?? offset;

@@ -1,6 +1,7 @@
 /**
- * Runs a fleet's sources and sinks (Kafka topics, NATS subjects and other fleets), reconnects them after failures, and reports
- * their outages. In a cluster, only the node that owns the first partition runs them.
+ * Runs a fleet's sources, which read inputs from Kafka topics, NATS subjects or other fleets, and its sinks, which publish
+ * outputs. It reconnects them after failures, and reports their outages. In a cluster, only the node that owns the first
+ * partition (`isLeader`) runs them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
@@ -17,6 +18,10 @@ import type { Source } from './types.ts';
 const POLL_MS = 250;
 const RETRY_MS_MAX = 5_000;
 
+/**
+ * A source or sink. `name` identifies its stored position, `label` describes it in messages, and `problem` is its current
+ * failure.
+ */
 interface Connector {
   readonly name: string;
   readonly label: string;
@@ -72,6 +77,10 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
   }
 }
 
+/**
+ * Runs one connection until it fails, the fleet stops, or this node is no longer the leader. `defer` registers cleanup for that
+ * moment.
+ */
 async function runSession(
   { name, label, run }: Connector,
   context: BackendContext,

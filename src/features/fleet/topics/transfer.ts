@@ -1,6 +1,7 @@
 /**
- * Moves records from a source into a fleet, and from the fleet's output log to a sink. The read position is stored only after the
- * receiving side has made the records durable, so delivery is at least once.
+ * Moves records from a source (a Kafka topic, a NATS subject or another fleet) into a fleet, and from the fleet's output log to a
+ * sink. The read position is stored only after the receiving side has made the records durable, so delivery is at least once. A
+ * gap is a range of records that were deleted before they were read.
  */
 import { isUtf8 } from 'node:buffer';
 import { InvalidDataError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
@@ -20,6 +21,7 @@ import type { Deliver, Positions, ReportGap, Session, Sink, Source, TopicRecord 
 const CONNECT_MS = 2_000;
 const KEPT_BYTES_MAX = 1_048_576;
 
+/** What one connection (`Session`) of a source or sink needs. `how` has the options with which the fleet was opened. */
 export interface Transfer extends Session, Pick<BackendContext, 'definition' | 'how'> {
   readonly label: string;
   readonly fleet: StartedFleet;
@@ -66,8 +68,9 @@ export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
 }
 
 function createDeliverer({ contract }: Source, { name, label, definition, fleet, unhalted }: Transfer): Deliver {
-  // An invalid record's text is kept only if the fleet has no user or encrypted fields. Neither erasure nor field encryption can
-  // find a field in a record that does not match its contract.
+  // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its text is included only if no contract of the
+  // fleet names a user or has encrypted fields. Erasure and encryption could not find those fields in a record that does not
+  // match its contract.
   const mayKeep = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
   const send = async ({ id, position, value, traceparent = '' }: TopicRecord): Promise<unknown> => {
     const [key, text] = [`${name}/${id}`, isUtf8(value) ? new TextDecoder().decode(value) : ''];
@@ -98,7 +101,7 @@ function createDeliverer({ contract }: Source, { name, label, definition, fleet,
   };
 }
 
-/** Reports lost records as a dead letter, like an invalid record whose text was not kept. */
+/** Returns a function that reports a gap as a dead letter, by sending an `InvalidRecord` without text. */
 function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn }: Transfer): ReportGap {
   return async (what) => {
     const problem = `${label} has a gap: ${what}`;
@@ -135,6 +138,8 @@ function readPages(
     async read(after, wait, signal) {
       const outputs = await log.read(after, wait, signal);
       if (outputs.length === 0) session.onHealthy();
+      // An output's `follows` is the number expected before it, and `consume` throws if that is not its cursor. Set `follows` to
+      // the output that was really read before, and report gaps here instead.
       const joined = outputs.map((output, i) => ({ ...output, follows: outputs[i - 1]?.number ?? after }));
       for (const [i, { number, follows: deleted = number - 1 }] of outputs.entries()) {
         const first = joined[i]!.follows + 1;

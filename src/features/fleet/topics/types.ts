@@ -1,4 +1,7 @@
-/** The sources and sinks of a fleet, and what their adapters implement. */
+/**
+ * The types of a fleet's sources, from which it reads inputs, and its sinks, to which it publishes outputs. Also the interfaces
+ * between the fleet and the adapters for Kafka and NATS.
+ */
 import type { NatsPlace } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 
@@ -61,7 +64,7 @@ export interface Session {
 /** Resolves once the loss of unread records is durably reported. `what` names them. */
 export type ReportGap = (what: string) => Promise<void>;
 
-/** Positions that the fleet stores. They never decrease. */
+/** The read positions of sources, which the fleet stores. They never decrease. */
 export interface Positions {
   get(key: string): Promise<number | null>;
   advance(key: string, position: number): Promise<void>;

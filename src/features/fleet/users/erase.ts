@@ -1,7 +1,10 @@
 /**
- * Coordinates the erasure or export of one user's data across a fleet. A holder is a partition or a node that stores some of it;
- * one that fails does not stop the others. The subject is the user's hash with the ids of their messages and states. An erasure
- * first stops the user's open messages, then erases, and then records its outcome.
+ * Coordinates the erasure or export of one user's data across a fleet.
+ *
+ * A holder is a partition or a node that stores some of the data. It is sent tasks such as `{ do: 'erase' }`, and a holder that
+ * fails does not stop the others. A backlog holds messages that were sent while the fleet was down. The `Subject` is the hash of
+ * the user's id, with the ids of their messages and agent states. In results, `unreached` lists notes about data that could not
+ * be erased or exported.
  */
 /* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -42,6 +45,10 @@ export interface EraseOptions {
   readonly isRunning: boolean;
 }
 
+/**
+ * Records the request on every node so that it survives a crash, stops the user's unfinished messages, erases, and records the
+ * outcome. The outcome is `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
+ */
 export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, isRunning }: EraseOptions): Promise<UserErasure> {
   const requests = new HolderRequests();
   const { partitions, nodes } = holders;
@@ -93,7 +100,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   };
 }
 
-/** Repeats the erasures that a crash has interrupted, or that a restore has undone. Returns what they did not reach. */
+/** Repeats the erasures that a crash has interrupted, or that a restore has undone. Returns notes about the data that remains. */
 export async function repeatErasures(holders: Holders, erasures: readonly ErasureNote[], isRunning: boolean): Promise<string[]> {
   const unreached: string[] = [];
   const complete = await completeErasures(holders.partitions);
@@ -108,8 +115,8 @@ export async function repeatErasures(holders: Holders, erasures: readonly Erasur
 }
 
 /**
- * The erasures that every partition has completed. A partition that was added later, and so has no record that old, does not
- * count.
+ * Returns the erasures that every partition has completed. A partition whose first erasure is later than a given one is ignored
+ * for it, because the partition may have been added since.
  */
 export async function completeErasures(partitions: Holders['partitions']): Promise<ErasureNote[]> {
   const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
@@ -118,8 +125,9 @@ export async function completeErasures(partitions: Holders['partitions']): Promi
 }
 
 /**
- * Cancels the user's open messages, and returns those that did not stop in time. A message may be in transit between partitions
- * during one round, so two consecutive rounds must find nothing.
+ * Cancels the user's unfinished messages and drops their dead letters. The result's `open` lists the messages that did not stop
+ * in time. A message may be in transit between partitions during one round, so two consecutive rounds must find nothing to stop
+ * and the same number of messages.
  */
 async function stopWork(
   requests: HolderRequests,
@@ -148,6 +156,10 @@ async function stopWork(
   }
 }
 
+/**
+ * Merges what the partitions' indexes link to the user. `cause` has the messages that are not the user's but led to theirs, and
+ * `agent` has the agents that keep their own copies.
+ */
 async function collectSubject(
   requests: HolderRequests,
   partitions: Holders['partitions'],
@@ -166,6 +178,10 @@ async function collectSubject(
   };
 }
 
+/**
+ * Finds the user's messages in each backlog. `fields` maps a contract type to the field that names the user. A queued message may
+ * name its contract by the short name, which is the third part of the type.
+ */
 async function findBackloggedMessages({ backlogs, fields }: Holders, user: string): Promise<Map<Backlog, BacklogRow[]>> {
   const isOwn = ({ id, type, data }: QueuedMessage): boolean =>
     Object.entries(fields).some(([known, field]) => {

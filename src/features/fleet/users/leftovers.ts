@@ -12,7 +12,7 @@ import { REQUEST_FOLDER } from '../names.ts';
 
 const REQUEST_AGE_MS_MAX = 600_000;
 
-/** Returns a description of each copy that has to stay, because a command may still need it. */
+/** Removes the leftovers. Returns a note about each copy that has to stay because a command may still need it. */
 export function removeLeftovers(home: string): string[] {
   removeAbandonedFiles(tmpdir());
   for (const host of namesIn(join(home, 'hosts'))) removeRequests(join(home, 'hosts', host, REQUEST_FOLDER));
@@ -39,8 +39,8 @@ function removeBackups(home: string): string[] {
 }
 
 /**
- * Removes an abandoned restore. One with a `restoring` marker file is kept: it may have committed, and is then the next state
- * directory.
+ * Removes the working directory of an abandoned restore. A directory with a `restoring` marker file is kept, because that restore
+ * may have committed, and the directory is then about to replace the state directory.
  */
 function removeRestore(path: string): string[] {
   if (!existsSync(join(path, 'restoring.db'))) return [];

@@ -1,4 +1,7 @@
-/** `forgetUser` and `exportUser`, in the fleet's process or in another. The code that does the work is loaded on first use. */
+/**
+ * Implements a fleet's `forgetUser` and `exportUser`, both in the fleet's own process and for a remote client. The code that does
+ * the work is loaded on first use. `Holders` lists the partitions and nodes that store the fleet's data.
+ */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
 import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
@@ -21,6 +24,7 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
       const { eraseUser } = await import('./erase.ts');
       const note = { user: userHash(userKey(id)), at: Date.now() };
       const erasure = await eraseUser(await holders(), note, { by: by?.person ?? 'the application', isRunning });
+      // If nothing was found and the id looks like an abbreviated one, say so in `unreached`, the notes on what may remain.
       return erasure.messages + erasure.memories === 0 && looksShortened(id)
         ? { ...erasure, unreached: [...erasure.unreached, SHORTENED_ID] }
         : erasure;
@@ -43,7 +47,10 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
   };
 }
 
-/** Carries out a step of an erasure or export in a partition that is open in this process. */
+/**
+ * Carries out a step of an erasure or export in a partition that is open in this process. Changes go through the flow actor.
+ * `stops` names the tables of unfinished work from which that actor can remove records.
+ */
 export async function askOpenPartition(host: OpenHost, task: PartitionTask): Promise<unknown> {
   const { performTask } = await import('./partition-eraser.ts');
   const dropLetter = (key: string): Promise<unknown> =>

@@ -1,6 +1,7 @@
 /**
- * Erases and exports the data of a user that a state directory has outside the fleet's partitions: the memory and the log of
- * policy decisions. It also keeps the directory's list of erasures. A user is identified by a hash of their id.
+ * Erases and exports the data of a user that a state directory has outside the fleet's partitions: the fleet's memory store, and
+ * the log of policy decisions. It also keeps the directory's list of erasures. A user is identified by a hash of their id. A
+ * `Subject` is that hash with the ids of their messages, and of the messages that caused those.
  */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +24,7 @@ const CACHE_MAX = 256; // a small cache, because each key is a substring that ke
 
 /** A fleet's memory, or that of a region. */
 export interface UserMemory {
-  /** Waits for learns in progress, and returns the memory, or null if it was never used. */
+  /** Waits for the `ctx.learn` calls in progress. Returns the memory store, or null if it was never used. */
   settled(): Promise<Memory | null>;
   /** Deletes the user's requests of `ctx.learn` that are not stored yet. */
   discardPending(user: string): Promise<void>;
@@ -77,8 +78,9 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   );
   return {
     memories: erasures.flat().flatMap(({ erased }) => erased),
-    // Pending requests are not reported. The user's own are deleted, so any that remain belong to another user, whatever their
-    // text.
+    // Notes on the data that remains. `kept` lists entries that were not erased, and `sameText` lists shared entries that repeat
+    // an erased text. The reason `pending` means that an unfinished `ctx.learn` has the same text. It is not reported, because
+    // this user's requests were deleted above, so it belongs to another user.
     unreached: erasures
       .flat()
       .flatMap(({ kept, sameText }) => [
@@ -92,8 +94,8 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
 }
 
 /**
- * Returns a test for the lines of the decision log to delete. The log is only a sample for testing new policies, so any line that
- * has the id of the user or of one of their messages as a value is deleted.
+ * Returns a predicate that selects the lines of the decision log to delete. The log is only a sample for testing new policies, so
+ * it is safe to delete every line that mentions the user's id or the id of one of their messages.
  */
 function decisionTest({ user, message, cause }: Subject): (line: string) => boolean {
   const mentions = mentionTest(new Set([...message, ...cause]));
@@ -109,7 +111,8 @@ function decisionTest({ user, message, cause }: Subject): (line: string) => bool
   return (line) => {
     try {
       if (mentions(Buffer.from(line))) return true;
-      // If the line has a `user` field, that decides. Otherwise every value has to be hashed and compared, which is slow.
+      // If the line has a `user` field, check only that field. Otherwise every value has to be hashed and compared, which is
+      // slow.
       const named = /"user":("(?:[^"\\]|\\.)*")/.exec(line)?.[1];
       return (named === undefined ? (line.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g) ?? []) : [named]).some(isUser);
     } catch {
