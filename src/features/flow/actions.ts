@@ -1,4 +1,8 @@
-/** The types of an acting agent, which takes part in the coordinated actions of its fleet instead of handling messages. */
+/**
+ * The types of an acting agent, which takes part in the coordinated actions of its fleet instead of handling messages. Each
+ * running instance of it is a member of the fleet's mesh. All members first prepare an action, and then either commit it at a
+ * common target time or abort it.
+ */
 import type { Contract, DataOf } from '../../core/protocol/index.ts';
 import type { SpendReport } from './context.ts';
 
@@ -13,8 +17,9 @@ export interface ActionContext {
   /** The target time in milliseconds since the epoch, on this process's clock. Null until it has been chosen. */
   readonly at: number | null;
   /**
-   * Throws, to report that the action contradicts the member's own state. The member is quarantined until it is healed, and
-   * `mesh.status()` lists the conflict. The default type is `DATA_CONTRADICTION`.
+   * Reports that the action contradicts the member's own state, and throws. The member is then excluded from actions
+   * (quarantined) until `mesh.heal()` is called, and `mesh.status()` lists the conflict. The default type is
+   * `DATA_CONTRADICTION`.
    */
   readonly conflict: (
     detail: string,

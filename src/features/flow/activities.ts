@@ -1,9 +1,11 @@
 /**
- * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler, batches its requests to the
- * flow actor, and passes it the committed entries of its step log.
+ * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler, batches the handler's requests
+ * to the flow actor, and passes the handler each committed entry of its step log, which records its steps and their results.
  *
- * An item is one message at one agent, with the key `<agent>/<message id>`. A run is one call of the handler for an item. The
- * host reloads the actor from its records after a failed commit, and runs that are in flight can outlive that.
+ * An item is one message at one agent, with the key `<agent>/<message id>`. In this file, a run is one call of the handler for an
+ * item. A handler is suspended when it waits only for a sleep, signal or call; its run then ends. After a failed commit the host
+ * reloads the actor from its records, while runs that have already started keep executing. A stream writer stores the chunks that
+ * a handler streams to clients.
  */
 import { once } from 'node:events';
 import { host } from '../../core/contracts/index.ts';
@@ -47,7 +49,8 @@ const BATCH_CHARS_MAX = 400_000;
 const KEPT_HANDLERS_MAX = 1_024;
 /** An item becomes a dead letter once the store has rejected this many commits that contained only that item's writes. */
 const STORE_REJECTIONS_MAX = 2;
-const ISOLATING_MS = 15_000; // longer than the host keeps committing one input at a time after a rejection
+// How long a batch is limited to one item after a rejected commit; longer than the host commits inputs singly.
+const ISOLATING_MS = 15_000;
 
 export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew'>) => Promise<RunOutcome>;
 
@@ -67,7 +70,9 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
+  /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
+  /** In a cluster: runs a message that is suspected of crashing the process under a lock, so that a crash can be attributed. */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
@@ -80,13 +85,16 @@ type Listener = (index: number, entry: StepEntry) => void;
 
 export class FlowActivities {
   readonly table: Readonly<Record<string, FlowActivity>>;
-  /** The contracts that handlers have waited for, so that a signal by name can be checked before it is sent. */
+  /**
+   * The contracts of the signals that handlers have waited for, by type. A signal that is sent by name is validated against them.
+   */
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
   readonly #isolate: Hooks['isolate'];
   readonly #isHeld: Hooks['isHeld'];
+  /** The state of each agent's canary, by agent name. */
   readonly #releases = new Map<string, Release>();
-  /** By item key: the number of the run that was in flight when the actor was loaded. */
+  /** By item key: the number of the run that was recorded as running when the actor was loaded. */
   readonly #inherited = new Map<string, number | undefined>();
   /** By item key: the callback that receives new entries of the item's step log. */
   readonly #listeners = new HighChurnMap<string, Listener>();
@@ -141,6 +149,9 @@ export class FlowActivities {
     );
   }
 
+  /**
+   * Updates the in-memory state from the actor's committed writes. `loaded` means that `writes` has all records, after a load.
+   */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
       this.#loads += 1;
@@ -183,11 +194,16 @@ export class FlowActivities {
     await Promise.allSettled(this.#closers.splice(0).map(async (close) => await close()));
   }
 
+  /**
+   * Returns the activity for one agent. It checks that the run may start, connects the handler to its step log, and calls the
+   * handler.
+   */
   #createActivity({ plan, run }: PlannedAgent, services: SharedServices, budget: Budget | undefined): FlowActivity {
     const runtime = createAgentRuntime(plan, (close) => void this.#closers.push(close), budget);
     return async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
-      // The host restarts an interrupted activity by itself. The actor decides when it is safe to call the handler again.
+      // The host restarts an interrupted activity by itself, but only the actor may decide to call the handler again. So report a
+      // run that was started before the load as interrupted.
       if (payload.run === undefined || this.#inherited.get(key) === payload.run) return { interrupted: true };
       if (this.#isHeld?.() === false) return { interrupted: true };
       this.#inherited.delete(key);
@@ -241,8 +257,8 @@ export class FlowActivities {
         const { running } = await this.#isolate(async () => {
           io.signal.throwIfAborted();
           const started = start();
-          // A handler that ignores its abort signal keeps its concurrency slot, but must give up the isolation lock, which other
-          // partitions wait for.
+          // Release the lock when the handler is aborted, even if it ignores the signal and keeps running, because other
+          // partitions wait for the lock.
           await Promise.race([started.catch(() => {}), once(io.signal, 'abort')]);
           return { running: started };
         });
@@ -271,8 +287,8 @@ export class FlowActivities {
   }
 
   /**
-   * Tells the actor which dead letters were dropped or evicted, even while the flow was closed, so that it deletes their step
-   * logs.
+   * A dead letter's step log is retained so that it can be retried. Tells the actor which dead letters have been dropped or
+   * evicted, even while the flow was closed, so that it deletes those logs.
    */
   #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
     const isDeadLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ACTOR;
@@ -297,8 +313,8 @@ export class FlowActivities {
   }
 
   /**
-   * Adds a request to the current batch. Handlers that one commit woke make their next requests together, so these share one
-   * actor input.
+   * Adds a request to the current batch. Handlers that were woken by the same commit make their next requests in the same tick,
+   * and a batch delivers them to the actor as one input.
    */
   #send(report: Report, chars: number): Promise<void> {
     // Shortly after a rejected commit, a batch contains the requests of only one item, so that the next rejection identifies the
@@ -349,7 +365,9 @@ function inOrder(receive: (entry: StepEntry) => void): Listener {
   };
 }
 
-/** Why a handler cannot call this contract, or null if it can. */
+/**
+ * Why a handler cannot call this contract, or null if it can. The risk `gated` means that each message must pass the policy gate.
+ */
 function findUncallable({ type, hash, risk }: Contract, offered: Contract | undefined): string | null {
   if (offered === undefined) return `no agent offers ${type}: add it to the "offers" of one`;
   if (offered.hash !== hash) return `${type} differs from the contract that is offered: use the same definition`;

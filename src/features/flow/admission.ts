@@ -6,7 +6,9 @@ export class Admission {
   readonly #capacity: () => Promise<number>;
   readonly #nextCommit: () => Promise<void>;
   readonly #waiting: { readonly enter: () => void; readonly reject: (error: unknown) => void }[] = [];
-  /** What is left of the last known capacity, so that most callers need no query. */
+  /**
+   * The part of the last queried capacity that has not been used yet. While it is positive, callers are admitted without a query.
+   */
   #credit = 0;
   /** The number of sends that were admitted, but may not have reached their queue yet. */
   #inFlight = 0;

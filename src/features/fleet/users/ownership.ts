@@ -2,6 +2,10 @@
  * Determines which message a stored record, a part of a journaled commit or a ledger entry is about, for erasing and exporting a
  * user's data. It reads only the fields that Skein writes, so an id that is quoted in a payload never assigns that payload to
  * another user. A message id is 32 hexadecimal digits.
+ *
+ * A part of a journaled commit can be erased separately. It is a record `write`, an `input`, or one `element` of an input that
+ * holds a list. Such an element is a handler's request, a record, or a transfer (something forwarded between partitions), which
+ * has the field `is`.
  */
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -12,7 +16,7 @@ import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/i
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */
 export const FEW_IDS = 16;
-/** The length of the timestamp that starts a key of the `result-age` table. */
+/** The number of digits of the timestamp that precedes the message id in a key of the `result-age` table. */
 const RESULT_AGE_DIGITS = 15;
 
 /** The tables of unfinished work, which are small. */
@@ -31,7 +35,10 @@ const TABLE_NAMES: ReadonlySet<string> = new Set(MESSAGE_TABLES.map((name) => na
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The ids of the messages that a part of a journaled commit is about. */
+/**
+ * The ids of the messages that a part of a journaled commit is about. An input with a list (`hasList`) has none, because its
+ * elements are examined separately.
+ */
 export function idsOfContent(content: JournalPartContent): string[] {
   if ('write' in content) return idsOfRecord(content.write);
   if ('element' in content) {
@@ -87,7 +94,8 @@ export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] =
   return (bytes) => {
     if (texts.some((text) => bytes.includes(text))) return true;
     if (ids.size <= FEW_IDS) return [...ids].some((id) => bytes.includes(id));
-    // In packed writes an id may be adjacent to other hexadecimal digits, so check both ends of each run.
+    // The journal stores writes without separators, so an id may be adjacent to other hexadecimal digits. Check both ends of each
+    // sequence of digits.
     const runs = bytes.toString('latin1').match(/[0-9a-f]{32,}/g) ?? [];
     return runs.some((run) => ids.has(run.slice(0, 32)) || ids.has(run.slice(-32)));
   };

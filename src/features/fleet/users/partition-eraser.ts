@@ -1,7 +1,11 @@
 /**
- * Erases a user from one partition of a fleet, in three phases: `stop` cancels their open messages, `erase` deletes their records
- * and redacts their parts of the journal and ledger, and `finish` removes their blobs and their index entries. Marks are records
- * in the user index that let an interrupted erasure be repeated.
+ * Erases a user from one partition of a fleet, in three phases. `stop` cancels their unfinished messages. `erase` deletes their
+ * records, and redacts their data in the journal and the ledger. `finish` removes their blobs and their index entries.
+ *
+ * The user index (`USER_TABLE`) has links from the hash of a user's id to their messages and agent states. It also has marks,
+ * which record an erasure's progress so that an interrupted erasure can be repeated. `UserData` finds the user's data, and
+ * classifies it as `own` or as `cause`, which belongs to another's message that led to theirs. A journal part is one input or one
+ * write of a commit. `unreached` collects notes about data that remains.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
@@ -41,18 +45,22 @@ const RUNNING_TABLES: ReadonlySet<string> = new Set(['item', 'activity', 'outbox
  * change is durable.
  */
 export interface PartitionWriter {
-  /** The tables of unfinished work that `apply` removes records from. */
+  /** The tables of unfinished work from which `apply` is able to remove records. */
   readonly stops: readonly string[];
   apply(request: ErasureRequest): Promise<unknown>;
   dropLetter(key: string): Promise<unknown>;
 }
 
 export interface Stopped {
-  /** The ids of the messages that were still open, and (`letters`) of the dead letters that were dropped. */
+  /**
+   * `open` has the ids of the messages that were still unfinished, and `letters` the ids of those whose dead letters were
+   * dropped.
+   */
   readonly open: readonly string[];
   readonly letters: readonly string[];
 }
 
+/** The numbers of erased records, journal parts and ledger entries, and the hashes of the blobs that they referred to. */
 export interface Erased {
   readonly records: number;
   readonly journaled: number;
@@ -98,6 +106,8 @@ class PartitionEraser {
     const letters = own.filter(({ table }) => table === DEAD_TABLE);
     const open = own.filter(({ table }) => RUNNING_TABLES.has(table)).flatMap(idsOfRecord);
     await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));
+    // Removing an `item` record, which stands for one message at one agent, cancels the message. Its other records must stay
+    // while it runs.
     const isIdle = (record: StoredWrite): boolean =>
       record.table === 'item' || !idsOfRecord(record).some((id) => open.includes(id));
     await this.#remove(own.filter((record) => this.#writer.stops.includes(record.table) && isIdle(record)));
@@ -108,7 +118,8 @@ class PartitionEraser {
     let records = (await this.#eraseRecords()) + (await this.#eraseStates());
     let parts = await this.#findParts();
     if (this.#data.hasUnindexed) {
-      // Only the journal revealed these messages, and they are about to be erased from it, so record durably that they existed.
+      // Some of the user's messages are missing from the user index, and were found only in the journal. They are about to be
+      // erased from it, so store a mark that they existed. Then search again, now that their ids are known.
       await this.#writer.apply({ do: 'erase', user: this.#subject.user, mark: this.#data.unindexedMark });
       records += await this.#eraseRecords();
       parts = await this.#findParts();
@@ -122,12 +133,14 @@ class PartitionEraser {
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#record({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
     await this.#store.unindex([...this.#data.ids, ...this.#subject.cause]);
+    // Each element of `parts` is three numbers that identify a journal row, followed by the positions of the parts to erase.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
     return { records, journaled, entries: erased.length, blobs: [...this.#blobs], unreached: [...this.#unreached] };
   }
 
   /**
-   * The last phase. The user's index entries are removed last, because only they lead to what an interrupted erasure has left.
+   * The last phase. The user's index entries are removed last, because a repeated erasure needs them to find what an interrupted
+   * one has left. The outcome is `erased` if nothing remains, and `open` if the erasure must be repeated.
    */
   async finish({ blobs, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
     const { user, at, message, cause, state, agent } = this.#subject;
@@ -137,7 +150,8 @@ class PartitionEraser {
     if (outcome === 'erased') {
       const chosen = new Set([...message, ...cause, ...agent]);
       const links = await Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)));
-      // A message that has arrived since may have written the same state again, so in that case the state links stay.
+      // If the user has sent a message since the erasure began, it may have written the same state again. In that case, keep the
+      // links to states and to the new message.
       const known = links.filter(({ key }) => chosen.has(key.split('/')[3]!));
       const hasNewer = links.some(({ key }) => key.includes('/message/') && !chosen.has(key.split('/')[3]!));
       const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
@@ -173,8 +187,9 @@ class PartitionEraser {
   }
 
   /**
-   * Asks the actor to delete the user's states, since only it knows whether a message is using one. It does so in a later commit,
-   * so this polls for the result.
+   * Asks the actor to delete the agent states that only this user has written, and returns how many were deleted. Only the actor
+   * knows whether a message is using a state. It deletes them in a later commit, so this polls. A state's `owner` is its agent
+   * and ordering key.
    */
   async #eraseStates(): Promise<number> {
     const [{ user }, states] = [this.#subject, await this.#data.states()];
@@ -204,8 +219,8 @@ class PartitionEraser {
   }
 
   /**
-   * Finds the user's parts of the journal. A write that is still the current value of its record is kept, so that the record can
-   * be verified.
+   * Finds the user's parts of the journal. A write that is still the current value of its record is not erased, so that the
+   * record can still be verified against the journal.
    */
   async #findParts(): Promise<ErasedParts> {
     const rows: { readonly place: [number, number, number]; readonly positions: Set<number> }[] = [];
@@ -241,8 +256,9 @@ class PartitionEraser {
   }
 
   /**
-   * Stores the hashes of the user's blobs, which are about to be erased from the journal but which a repeated erasure needs. They
-   * are stored in base64, since a hexadecimal hash counts as a reference and would keep the blob.
+   * Stores the hashes of the user's blobs as marks, and adds the hashes that an earlier attempt stored. The journal's references
+   * to the blobs are about to be erased, and a repeated erasure must still find them. The marks use base64, since a hexadecimal
+   * hash counts as a reference and would keep the blob alive.
    */
   async #rememberBlobs(): Promise<void> {
     const { user } = this.#subject;

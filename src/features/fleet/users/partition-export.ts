@@ -1,4 +1,8 @@
-/** Collects a user's data in one partition for `exportUser`, with large payloads and states loaded from their blobs. */
+/**
+ * Collects a user's data in one partition for `exportUser`, with large payloads and agent states loaded from their blobs.
+ * `UserData` finds the data in the journal (`rows`), the current records and the ledger (`entries`). Only data with the relation
+ * `own`, which belongs to the user's messages, is exported. `unreached` lists notes about what is left out.
+ */
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';

@@ -1,6 +1,7 @@
 /**
- * As part of an erasure, reports copies of a user's calls between embedded fleets. Such calls pass through each fleet's shard,
- * whose separate store cannot be erased selectively and is cleared only by pruning.
+ * As part of an erasure, reports where a user's data may remain because their messages called another embedded fleet. Each
+ * embedded fleet runs a shard host that sends and receives such calls. That host has its own store, from which a single user
+ * cannot be erased, so the operator has to prune it.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

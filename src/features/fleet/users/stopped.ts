@@ -32,6 +32,10 @@ export async function repeatStoppedErasures(home: string, fleet: string): Promis
   return erasures.length === 0 ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));
 }
 
+/**
+ * Opens the fleet's store and memory, and passes them to `use` as `Holders`: the places that the tasks of an erasure or export
+ * are sent to.
+ */
 function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => Promise<T>): Promise<T> {
   const directory = partitionDirectory(home, fleet, 0);
   const path = join(directory, 'store.db');
@@ -57,6 +61,10 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
   });
 }
 
+/**
+ * Commits an erasure's changes directly to the store, in place of the flow actor. A write of null deletes a record. `stops` names
+ * the tables of unfinished work that it may delete from, and a `mark` is a record of the erasure's progress.
+ */
 function closedStoreWriter({ commit }: ClosedStore): PartitionWriter {
   const write = (table: string, key: string, value: string | null = null, room = FLOW_ACTOR): RecordWrite => ({
     room,

@@ -70,8 +70,8 @@ export interface UserMethods {
 }
 
 /**
- * What the partitions' indexes link to a user: their messages, the messages that caused those, the states that they wrote, and
- * the agents that keep their own copies.
+ * What the partitions' indexes link to a user: their messages (`message`), other messages that caused those (`cause`), the agent
+ * states that their messages wrote (`state`), and the agents that keep their own copies of the data (`agent`).
  */
 export type Links = Readonly<Record<LinkKind, readonly string[]>>;
 

@@ -1,7 +1,10 @@
 /**
  * Finds a user's data in one partition, for erasing or exporting it. It scans every record and the whole history, because only a
- * full scan misses no copy. The user index links a user's hash to their messages and states. A state's owner is its agent and
- * ordering key.
+ * full scan finds every copy.
+ *
+ * The user index (`USER_TABLE`) links the hash of a user's id to their messages and agent states, and `Subject` holds those
+ * links. A state's `owner` is its agent and ordering key, and the index refers to it by hash. A message is unindexed if it was
+ * stored before its contract declared which field names the user.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
@@ -33,8 +36,8 @@ const STATE_WRITE = FLOW_ACTOR + STATE_TABLE;
 const INDEX_WRITE = FLOW_ACTOR + USER_TABLE;
 
 /**
- * How data relates to the user. `own` belongs to one of their messages. `cause` belongs to a message that caused one of theirs,
- * and so has contained their data.
+ * How data relates to the user. `own` data belongs to one of the user's messages. `cause` data belongs to a message that is not
+ * the user's but led to one of theirs, and so may contain their data.
  */
 export type Relation = 'own' | 'cause';
 
@@ -67,10 +70,7 @@ export const UNINDEXED =
 export class UserData {
   /** The ids of the user's messages. Scanning adds those of envelopes that name the user but are not in the index. */
   readonly ids: Set<string>;
-  /**
-   * Set by `rows` if messages of the user were stored before their contract named a user, so that the index lacks what they
-   * caused.
-   */
+  /** Set by `rows` when it finds an unindexed message of the user. Whatever such a message produced cannot be traced. */
   hasUnindexed = false;
   readonly #store: ErasableStore;
   readonly #subject: Subject;
@@ -144,6 +144,7 @@ export class UserData {
       asBuffer(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isState(write));
     const types = Object.keys(this.#fields);
+    // Detects a commit that received a contract with a user field, but wrote nothing to the user index.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
       !asBuffer(writes).includes(INDEX_WRITE) && types.some((type) => asBuffer(inputs).includes(type));
     for await (const page of this.#store.journal())
@@ -152,6 +153,8 @@ export class UserData {
         const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const known = this.ids.size;
+        // How an input or write relates to the user, or null if it does not. If it has an envelope that names the user, that
+        // message's id is added to `ids`.
         const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
         this.hasUnindexed ||= this.ids.size > known && !asBuffer(row.writes).includes(this.#subject.user);
         if (matches.length > 0) yield row;
@@ -159,8 +162,8 @@ export class UserData {
   }
 
   /**
-   * The ledger entries about the user's messages. For a message that only caused theirs, just the entries that quote an error or
-   * a result. Call it after `rows`.
+   * Yields the ledger entries about the user's messages. For a `cause` message, it yields only the entries that quote an error or
+   * a result. Call it after `rows`, which adds the ids of unindexed messages.
    */
   async *entries(): AsyncGenerator<{
     readonly index: number;
