@@ -1,4 +1,10 @@
-/** Defines an agent: a handler function, the contracts of its inputs and outputs, and its limits. */
+/**
+ * Defines an agent: a handler function, the contracts of its inputs and outputs, and its limits. An acting agent is a second
+ * kind, which takes part in the mesh's coordinated actions instead of handling messages.
+ *
+ * The options are validated and turned into a `plan`, which the flow engine reads. The plan uses older names: `takes` (inputs),
+ * `says` (outputs), `atOnce` (concurrency) and `next` (canary).
+ */
 import { types } from 'node:util';
 import {
   checkArgument,
@@ -77,15 +83,24 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly order?: 'key' | 'all';
   /** Never call the handler twice for one message: after an error, timeout, halt or crash it is a dead letter. Default: false. */
   readonly atMostOnce?: boolean;
-  /** The handler may get one request twice, as two messages, which allows `mesh.gather` to hedge. Default: false. */
+  /**
+   * Declares that the handler may safely get the same request twice, as two messages. `mesh.gather` can then repeat a slow
+   * request (hedging). Default: false.
+   */
   readonly idempotent?: boolean;
   /** The maximum number of running handlers, in a cluster on each node. Default: 8 for an `async` function, 256 for any other. */
   readonly concurrency?: number;
   /** The length of the agent's queue at which upstream agents pause. Default: 1,024. */
   readonly waitingMax?: number;
-  /** How long the handler may run without finishing an operation, in milliseconds, or `Infinity`. Durable waits do not count. Default: 30,000. */
+  /**
+   * How long the handler may run without finishing an operation such as a step or a call, in milliseconds, or `Infinity`. Time
+   * spent in durable waits, such as `ctx.sleep`, does not count. Default: 30,000.
+   */
   readonly timeoutMs?: number;
-  /** The number of attempts without a finished operation after which a message becomes a dead letter, or `Infinity`. Default: 5. */
+  /**
+   * A message becomes a dead letter after this many attempts in which the handler finished no further step or other operation.
+   * May be `Infinity`. Default: 5.
+   */
   readonly maxAttempts?: number;
   /** The pauses between attempts. An error's `retry-after` is added. Default: random, up to 100 ms at first and 10 s at most. */
   readonly backoff?: Backoff;
@@ -131,7 +146,10 @@ export interface CanaryOptions<H> {
   readonly handler: H;
   /** The percentage of messages that it starts with, chosen by ordering key: 1 to 50. Default: 5. */
   readonly share?: number;
-  /** The share grows once the increase is known to fail at most this percentage of all messages. Default: 1. */
+  /**
+   * The percentage of all messages that the new version may cause to fail. Its share grows only when its results so far show that
+   * the larger share stays within this limit. Default: 1.
+   */
   readonly maxFailurePercent?: number;
   /** @deprecated Use `version`. */
   readonly edition?: string;
@@ -231,7 +249,10 @@ const RULES = {
   tries: aLimit,
 };
 
-/** The rule for the contract of an action. Gated contracts are rejected, because an action cannot wait for approval. */
+/**
+ * The rule for the contract of an action. A contract with the risk `gated` is rejected, because its messages may need approval,
+ * and an action cannot wait for that.
+ */
 export const anAction: OptionRule = is.rule(
   'a contract from defineContract() that is not gated',
   (value) => isContract(value) && value.risk !== 'gated',
@@ -249,7 +270,7 @@ const ACTING_RULES = {
 const aCanary = is.shape<CanaryOptions<unknown>>({
   version: is.text,
   handler: is.required(is.function),
-  share: is.number(-Infinity), // the range is checked later, with the wiring of the flow
+  share: is.number(-Infinity), // the range is checked when the flow is assembled
   maxFailurePercent: is.number(0, 100),
   edition: is.text,
   costMax: is.number(0, 100),
@@ -344,6 +365,7 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
   const next = canary === undefined ? {} : { next: buildCanaryPlan(name, canary) };
+  // Detects from the source text whether a handler may register compensations (undo steps) with `onAbort`.
   const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
   const plan: FlowAgent = {
     ...buildAgentPlan(name, inputs ?? [], options, isAsync),

@@ -1,9 +1,14 @@
 /**
  * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the start of the activity, and the
  * delivery of its message. Both are checked against the host's active policy and against the restriction, which is an additional
- * policy that the program supplies. The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ * policy that the program supplies.
  *
- * The verdict `trim` allows a request with reduced values. System agents (`skein-...`) are agents that Skein adds to the flow.
+ * The verdicts, from mildest to strictest, are `allow`, `trim` (allow with reduced values), `ask` (wait for approval) and `deny`.
+ * The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ *
+ * A gated message is one whose contract has the risk `gated`; it is also checked when it is sent. System agents (`skein-...`) are
+ * agents that Skein adds to the flow. Two of them, `OUTPUT_AGENT` and `TOOL_AGENT`, receive the outputs and tool calls that need
+ * a verdict.
  */
 import type { PolicyAction, PolicyGate, SelectiveGate } from '../../core/governance/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
@@ -47,7 +52,10 @@ export class PolicyNames {
     return this.fleet === null ? `${this.#actor}/${name}` : `agent:${this.fleet}/${name}`;
   }
 
-  /** The principal that sent a message. A gated message has the flow actor as its source, and `subject` then names the agent. */
+  /**
+   * The principal that sent a message. A gated message has the flow actor as its source, and `subject` then names the sending
+   * agent.
+   */
   sender(source: string, subject = ''): string {
     if (source === this.address) return this.outside;
     if (source === this.#actor && subject !== '') return this.agent(subject);
@@ -102,8 +110,8 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Whether a policy would not simply allow this output or tool call. If so, the message is routed through a system agent, and
-   * the verdict takes effect when that agent's handler starts.
+   * Whether any policy gives this output or tool call a verdict other than `allow`. If so, the caller routes it through a system
+   * agent, and the verdict takes effect when that agent's handler starts.
    */
   objectsTo(agent: string, type: string, data: Json): boolean {
     const { names } = this.#options;
@@ -117,6 +125,11 @@ export class FlowGate implements Gate {
     }
   }
 
+  /**
+   * Decides whether a handler may start. It combines the verdicts on the start and on the delivery. If the message needs
+   * approval, the verdict is `ask` until a decision is stored, whose hash and signature are then verified. A payload in a blob is
+   * loaded only if a rule may read it.
+   */
   #decideStart(action: Action): Decision {
     const { active, restriction, names, load } = this.#options;
     const agent = action.name.slice(ACTIVITY_PREFIX.length);
@@ -152,8 +165,8 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Decides on a message with a gated contract. One that needs approval is admitted, and then waits in the queue of each
-   * receiver.
+   * Decides whether a gated message may be sent. If it needs approval, it is allowed for now, with `HELD_SUFFIX` added to the
+   * decision's id. `#decideStart` then holds it for approval at each receiver.
    */
   #decideGatedMessage(action: Action): Decision {
     const { active, names, outputs, load } = this.#options;
@@ -179,8 +192,8 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Evaluates the delivery of a message. In a plain flow only `@approval` policies apply to deliveries, so that other policies
-   * keep their meaning.
+   * Evaluates the delivery of a message. In a flow that is not part of a fleet, only rules annotated `@approval` apply to
+   * deliveries, because its other rules were not written for them.
    */
   #decideDelivery(
     { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
@@ -213,6 +226,7 @@ export class FlowGate implements Gate {
   }
 }
 
+/** Whether the gate can tell in advance if any of its rules applies to a request. */
 function isSelective(gate: Gate): gate is SelectiveGate {
   return 'appliesTo' in gate;
 }

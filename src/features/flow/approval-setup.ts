@@ -1,6 +1,7 @@
 /**
  * Connects a flow's approvals to its host: wraps the policy gate, verifies and delivers operators' decisions, calls `onApproval`,
- * and reports metrics for approvals and budgets.
+ * and reports metrics for approvals and budgets. The restriction, or the program's own policy, is a Cedar policy that applies in
+ * addition to the host's active policy.
  */
 import { basename, dirname, join } from 'node:path';
 import { flow } from '../../core/contracts/index.ts';
@@ -47,8 +48,8 @@ export interface ApprovalOptions {
   /** The directory of the flow's host, if it is not the default one. */
   readonly directory?: string | undefined;
   /**
-   * The blob store of a cluster partition. Blobs that the gate may read must also be cached in `blob-cache` in the host's
-   * directory.
+   * The blob store, if the flow is a partition of a cluster. The gate reads payloads synchronously, so the blobs that it needs
+   * must also be cached in the folder `blob-cache` of the host's directory.
    */
   readonly clusterBlobs?: Blobs | undefined;
   readonly onApproval?: ((request: ApprovalRequest) => unknown) | undefined;
@@ -76,7 +77,10 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const outputTypes = new Set(outputs.map(({ type }) => type));
   /** The undecided requests, by message id. */
   const waiting = new Map<string, ApprovalRecord>();
-  /** The signatures of the latest decisions. In a cluster, a decision whose reply was lost is sent again. */
+  /**
+   * The signatures of the most recently applied decisions. In a cluster, a decision whose reply was lost is sent again, and the
+   * repeat must count as a success.
+   */
   const applied = new Set<string>();
   const accounts = new Map<string, BudgetStatus>();
   let gate: FlowGate | null = null;
@@ -104,6 +108,8 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     await Promise.resolve(); // call back outside the host's turn
     await onApproval?.(await requestFor(record));
   };
+  // Follows a committed approval record, and calls `onApproval` for a new undecided request. `loaded` means that the record was
+  // only read from the store.
   const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
     if (record?.decision != null) applied.add(record.decision.signature);
     if (applied.size > SIGNATURES_KEPT) applied.delete(applied.values().next().value!);
@@ -122,7 +128,9 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         types: new Set(vocabulary.messages.map(({ contract }) => contract.type)),
         outputs: outputTypes,
         load,
-        // The key was checked on arrival. While the halt record is unreadable, the halt check pauses the message anyway.
+        // The list of operators is stored in the halt file. If that is unreadable, `approvers()` is null and only the signature
+        // is checked. That is safe: the key was checked when the decision arrived, and no handler starts while the halt file is
+        // unreadable.
         findForgery: (decision) => findForgery(decision, approvers()),
       }));
     },
@@ -190,7 +198,10 @@ function loadOwnPolicy({ name, restriction }: ApprovalOptions, vocabulary: Vocab
   return loaded.value;
 }
 
-/** The messages and handlers of the flow, against which the program's own policy is validated. */
+/**
+ * Describes the flow's messages, with their possible senders and receivers, and its handlers. The program's own policy is
+ * validated against this. `names.outside` is the principal for everything outside the flow, and for Skein's built-in agents.
+ */
 function buildVocabulary({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
   const agents = all
     .filter(({ name }) => names.agent(name) !== names.outside)

@@ -14,8 +14,9 @@ import type { ApprovalDecision } from './core/approvals.ts';
 export type Approvers = HaltAuthority['signers'];
 
 /**
- * Reads the operators of a state directory or, with `ofCluster`, of the cluster whose halts it follows. If there is no halt
- * record yet, one is created with `own` as its only operator. Throws `HaltRecordError`.
+ * Reads the operators who may approve, from the halt file of a state directory. With `ofCluster`, reads those of the cluster
+ * whose halts the directory follows. If there is no halt file yet and `own` is given, the file is created with `own` as its only
+ * operator. Throws `HaltRecordError`.
  */
 export function readApprovers(home: string, own?: Operator, ofCluster = false): Approvers {
   const register = new HaltRegister({

@@ -1,4 +1,7 @@
-/** Lists the messages that wait for approval in a state directory and decides them, whether their flow is running or not. */
+/**
+ * Lists the messages that wait for approval in a state directory, and approves or rejects them, whether their flow is running or
+ * not. Expected failures are returned as an `Outcome`, which `refuse(kind, message, details, suggested next step)` builds.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -39,7 +42,10 @@ export interface ApprovalRequest {
   readonly id: string;
   /** The name of the fleet or flow. */
   readonly fleet: string;
-  /** The agents that will handle the message once it is approved. Empty for a tool call, and if it only waits to become an output. */
+  /**
+   * The agents that will handle the message once it is approved. Empty if the request is for a tool call or for an output of the
+   * fleet.
+   */
   readonly agents: readonly string[];
   /** The text of the policy's `@approval` annotation. */
   readonly reason: string;
@@ -195,6 +201,7 @@ export function findApproval(
   for (const flow of flows) {
     const record = flow.records.find((one) => one.id === id);
     if (record === undefined) continue;
+    // The second argument stands in for a decision with the record's own hash, so only the record's state is checked.
     const problem = findUndecidable(record, record);
     return problem === null ? { ok: true, value: { flow, record } } : refuse('refused', problem, [], REVIEW);
   }

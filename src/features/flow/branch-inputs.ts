@@ -1,14 +1,18 @@
 /**
  * Detects when the branches of a `Promise.all` in a replayed handler have swapped their work, so that they would receive each
- * other's stored step results. This happens when workers take items from a shared queue after I/O outside steps.
+ * other's stored step results. For example, two workers take items from a shared queue after I/O outside any step. Worker 0 got
+ * item A in the first run, but gets item B in the replay, and would receive the result for A.
  *
- * Such operations look exactly like those of a `map` over the items, so only the values that they use reveal a swap. Before an
- * operation starts, it is "announced": hashes of its captured variables are stored in the step log. Values may legitimately
- * differ in a later run (a fresh token, a stock level). A swap is therefore reported only if a value has moved to another branch,
- * and all earlier values of that variable are still present.
+ * Here, a run is one call of the handler, and an operation is a step or a call. The step log stores the operations by position
+ * (`at`). The workers' operations look exactly like those of a `map` over the items, so only the values that they use reveal a
+ * swap. Before an operation starts, it is therefore announced: hashes of its captured variables are stored in the step log as its
+ * `inputs`.
  *
- * A function's `this` cannot be read. Steps that use it count as swapped if they start in another order and no visible value
- * tells them apart.
+ * Values may legitimately differ in a later run (a fresh token, a stock level). A swap is therefore reported only if a value has
+ * moved to another branch, and all earlier values of that variable have appeared again.
+ *
+ * Some values cannot be read, such as a function's `this`; `isPartial` marks that. Such steps count as swapped if they start in a
+ * different order and no readable value tells them apart.
  */
 import { inspect, types } from 'node:util';
 import { sha256Hex } from '../../core/kernel/index.ts';
@@ -21,7 +25,10 @@ const HASH_CHARS = { name: 4, value: 12 } as const;
 const FIELDS_MAX = 32;
 const NODES_MAX = 10_000;
 
-/** Why stored results cannot be trusted: the name of a variable whose values are swapped, or `hidden` if that cannot be ruled out. */
+/**
+ * Why stored results cannot be trusted: either the name of a variable whose values are swapped, or `hidden` if unreadable values
+ * may be swapped.
+ */
 export type Swap = { readonly variable: string } | 'hidden';
 
 interface Use {
@@ -38,18 +45,24 @@ export class BranchInputs {
   readonly #unclaimed = new Set<LoggedOperation>();
   /** By hash: the operation that used the value in earlier runs, or null if several branches did. */
   readonly #holders = new Map<string, LoggedOperation | null>();
-  /** By hash: the operation that no longer uses the value (`#lost`), and the operation that newly uses it (`#gained`). */
+  /**
+   * By hash of a value: `#lost` has the operation that used it in earlier runs but not now, and `#gained` the operation that uses
+   * it now but did not before.
+   */
   readonly #lost = new Map<string, Use>();
   readonly #gained = new Map<string, Use>();
   /** By hash: the branch that uses the value in this run, or null if several do. */
   readonly #seen = new Map<string, string | null | undefined>();
-  /** By operation name: the highest log position that an operation of this run has taken. */
+  /**
+   * By operation name: the highest log position among the operations of this run. A lower position after it shows a change of
+   * order.
+   */
   readonly #furthest = new Map<string, number>();
   /** The log positions of new operations that may use values which cannot be read. */
   readonly #partial = new Set<number>();
-  /** By variable: the hashes that it had in earlier runs. Those that this run has seen are removed lazily. */
+  /** By `variableKey`: the hashes of the variable's values in earlier runs. Hashes that this run has seen are removed lazily. */
   readonly #missing = new Map<string, string[]>();
-  /** The variables of which a value has moved to another branch, with their names. */
+  /** By `variableKey`: the names of the variables that had a value move to another branch. */
   readonly #moved = new Map<string, string>();
 
   constructor(log: StepLog, salt: string) {
@@ -88,11 +101,13 @@ export class BranchInputs {
     for (const hash of names.keys())
       this.#seen.set(hash, this.#seen.has(hash) && this.#seen.get(hash) !== branch ? null : branch);
     const use = { started, subject, names };
+    // `void` is the state of a logged operation that has no effect on record.
     const isNew = stored === undefined && (logged?.state ?? 'void') === 'void';
     if (isNew && (names.size > 0 || captured.isPartial)) started.inputs = [...names.keys()];
     if (isNew && captured.isPartial) this.#partial.add(at);
     const lost = stored?.filter((hash) => !names.has(hash)) ?? [];
-    // A value that several branches used is not a work item, unless this operation now uses it in place of its stored values.
+    // Find the values that this operation has taken over from earlier runs. If it has no stored inputs, count only values that a
+    // single branch used, since a value that several branches used is not a work item.
     const gained = [...names.keys()].filter((hash) =>
       stored === undefined ? this.#holders.get(hash) != null : this.#holders.has(hash) && !stored.includes(hash),
     );
@@ -101,7 +116,8 @@ export class BranchInputs {
     for (const hash of [...lost, ...gained]) {
       const [from, to] = [this.#lost.get(hash), this.#gained.get(hash)];
       if (from === undefined || to === undefined || from.started.branch === to.started.branch) continue;
-      // A variable that both branches share, such as a counter, has the same value for both when it is read now. That is no swap.
+      // Read the variable again in both operations. If the values are equal, the branches share the variable, such as a counter,
+      // and there is no swap.
       const name = to.names.get(hash)!;
       if (Object.is(usedValues(from.subject).values.get(name), usedValues(to.subject).values.get(name))) continue;
       this.#moved.set(variableKey(this.#log.operations.get(from.started.at)!, hash), name);
@@ -114,10 +130,15 @@ export class BranchInputs {
     const furthest = this.#furthest.get(started.name) ?? at;
     this.#furthest.set(started.name, Math.max(furthest, at));
     const isOwn = (hash: string): boolean => this.#seen.get(hash) === branch && this.#holders.get(hash) != null;
+    // Report `hidden` if the operation starts out of order, has unreadable values, and has no stored value that is unique to its
+    // branch.
     return furthest > at && captured.isPartial && stored?.some(isOwn) === false ? 'hidden' : null;
   }
 
-  /** Like `check`, for an operation that is about to start while some announced operations have not been started again. */
+  /**
+   * Checks an operation that is about to execute while some announced operations have not been started again. Returns a swap if
+   * it appears to be doing the work of one of those, in a different branch.
+   */
   checkUnclaimed({ at, branch, name, inputs = [] }: StartedOperation): Swap | null {
     if (this.#unclaimed.size === 0) return null;
     for (const variable of this.#moved.values()) return { variable };
