@@ -261,6 +261,7 @@ export function openDecider(
 async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<DeliveredDecision>> {
   const { by } = decision;
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
+  // A string means that no running host answered.
   if (typeof answer !== 'string')
     return answer.ok ? { ok: true, value: { by, applied: 'now' } } : refuse('refused', answer.detail, [], REVIEW);
   let problem: string | null = null;

@@ -105,6 +105,7 @@ export class BranchInputs {
     const isNew = stored === undefined && (logged?.state ?? 'void') === 'void';
     if (isNew && (names.size > 0 || captured.isPartial)) started.inputs = [...names.keys()];
     if (isNew && captured.isPartial) this.#partial.add(at);
+    // The values that this operation used in earlier runs, but does not use now.
     const lost = stored?.filter((hash) => !names.has(hash)) ?? [];
     // Find the values that this operation has taken over from earlier runs. If it has no stored inputs, count only values that a
     // single branch used, since a value that several branches used is not a work item.

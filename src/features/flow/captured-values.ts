@@ -1,6 +1,7 @@
 /**
- * Reads the variables that a step's function has captured in its closure, so that `branch-inputs.ts` can tell parallel steps
- * apart. Only V8's inspector can read closures. Its session stays in this process and opens no port.
+ * Reads the variables that a step's function has captured in its closure. When a handler is replayed, their values show whether
+ * each parallel step is working on the same item as before. Only V8's inspector can read closures. The inspector session stays in
+ * this process and opens no port.
  */
 import type { Runtime, Session } from 'node:inspector';
 import { types } from 'node:util';
@@ -12,7 +13,10 @@ const NESTING_MAX = 2;
 const GROUP = 'skein';
 const NAME = String.raw`[\p{ID_Start}$_][\p{ID_Continue}$]*`;
 const IDENTIFIER = new RegExp(NAME, 'gu');
-/** Matches a variable that is passed on or has a method called, so that any of its fields may be used. */
+/**
+ * Matches a variable that is used as a whole: it is passed on or has a method called, so any of its fields may be read. In
+ * `send(job)` it matches `job`, but not in `send(job.id)`.
+ */
 const WHOLE = new RegExp(String.raw`(${NAME})(?![\p{ID_Continue}$]|\??\.${NAME}(?![\p{ID_Continue}$(]))`, 'gu');
 /** Matches lookups such as `items[worker]` and `items.get(worker)`. */
 const LOOKUP = new RegExp(String.raw`(${NAME})(?:\[|\.get\()(${NAME})[\])]`, 'gu');
@@ -33,7 +37,8 @@ export interface Captured {
 
 /**
  * Collects the variables and fields that the source of `fn` mentions, and its bound arguments. Captured functions are searched in
- * the same way, up to `NESTING_MAX` levels.
+ * the same way, up to `NESTING_MAX` levels, with `captured` and `path` carrying the state. At most `VALUES_MAX` values are kept,
+ * and those that the source names come first.
  */
 export function capturedValues(
   fn: Function,
@@ -74,6 +79,7 @@ export function capturedValues(
     if (typeof value === 'function' && path.length < NESTING_MAX && values.size < VALUES_MAX)
       capturedValues(value, captured, [...path, name]);
   add(others);
+  // `this` is unreadable in the step's own function, and in captured functions without a prototype, such as arrow functions.
   captured.isPartial ||= identifiers.has('this') && (path.length === 0 || !('prototype' in fn));
   return captured;
 }
@@ -86,8 +92,8 @@ function readEntry(value: unknown, key: unknown): unknown {
 }
 
 /**
- * The data fields of `value` with these keys, as `[path, value]` pairs. Null `keys` selects all fields, unless the value is a
- * list.
+ * The data fields of `value` with these keys, as `[path, value]` pairs. If `keys` is null, returns all fields of an object, and
+ * none of an array.
  */
 function readFields(name: string, value: unknown, keys: Iterable<string> | null): [string, unknown][] {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return [];
@@ -98,6 +104,10 @@ function readFields(name: string, value: unknown, keys: Iterable<string> | null)
   });
 }
 
+/**
+ * Reads a function's closure scopes, bound arguments and bound `this`. The inspector returns only ids of objects, so each object
+ * is fetched by having the inspector assign it to `box`.
+ */
 function inspectFunction(fn: Function): {
   readonly scopes: ArrayLike<Scope>;
   readonly bound: ArrayLike<unknown>;
@@ -127,7 +137,8 @@ function inspectFunction(fn: Function): {
 }
 
 function connect(): Connection | null {
-  // A test runner may load this module in a context other than the one that the inspector sees.
+  // The inspector finds `box` through a temporary global variable. Use the main context's global object, because a test runner
+  // may load this module in another context.
   const [name, global] = ['skeinInspectorBox', runInThisContext('globalThis') as object];
   try {
     const session = new (process.getBuiltinModule('node:inspector').Session)();

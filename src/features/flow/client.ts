@@ -1,9 +1,12 @@
 /**
  * The caller's side of a flow: `send`, `result`, `signal`, `cancel` and the queries. The client validates arguments and reaches
- * the flow actor through a `FlowPort`. It waits for commits and never for a timer, so it also works in virtual time.
+ * the flow actor through a `FlowPort`, whose `say` sends a message and whose `ask` runs a query. It waits for commits and never
+ * for a timer, so it also works in virtual time.
  *
- * A caller can address a message by its own id, or by a "chosen id" (`name`) that the sender gave it, from which the own id is
- * derived.
+ * A caller can address a message by its internal id, or by a chosen id (`name`) that the sender gave it, from which the internal
+ * id is derived. A message has one part (`MessagePart`) for each agent that receives it. A gated contract is one whose messages
+ * must pass the policy gate. The actor's receipt for a message includes a checksum of its data, so `isReceiptForOther` detects an
+ * idempotency key that was reused with different data.
  */
 import { flow as contracts, host as own } from '../../core/contracts/index.ts';
 import {
@@ -137,7 +140,10 @@ export function acceptRetryOptions(options: RetryOptions | undefined): string | 
 }
 
 export class FlowClient {
-  /** The `MessageAccess` of this flow. It lacks `approvals`, because only the host knows which requests are waiting. */
+  /**
+   * Looks up messages, reads their streams, and delivers signals and approval decisions. It cannot list `approvals`, because only
+   * the host knows which requests are waiting.
+   */
   readonly access: Omit<MessageAccess, 'approvals'> = {
     parts: (id) =>
       this.guard(async () => {
@@ -161,7 +167,7 @@ export class FlowClient {
   /** The callers that wait for a result, by the id of the input. */
   readonly #waiters = new HighChurnMap<string, Set<Waiter>>();
   #nextCommit: PromiseWithResolvers<void> | null = null;
-  /** These keep sends and outputs in order while one of them is writing or reading a blob. */
+  /** These queues keep sends and outputs in order while an earlier one is still writing or reading a blob. */
   readonly #sends = new SerialQueue();
   readonly #outputs = new SerialQueue();
   #isStopping = false;
@@ -281,7 +287,9 @@ export class FlowClient {
 
   settled(): Promise<void> {
     return this.guard(async () => {
-      // Ask with a message instead of a query, so that it is ordered after the gated messages that earlier turns have emitted.
+      // Ask with a message (`LookIntent`) instead of a query, so that the request is handled after any gated messages that are
+      // still passing the policy gate. `gated` counts the gated messages emitted so far. If it has changed, more may be on their
+      // way, so ask again.
       const isSettled = async (gatedBefore: number): Promise<boolean> => {
         const { open, gated } = (await this.#port.say(contracts.LookIntent, {})) as { open: number; gated: number };
         return open === 0 && (gated === gatedBefore || isSettled(gated));
@@ -381,7 +389,8 @@ export class FlowClient {
     // After a reload, check each awaited input again: a commit that was reported as failed may be durable after all.
     if (loaded)
       for (const id of this.#waiters.keys()) this.#isPending(id).then((isPending) => isPending || this.#notify(id, null), noop);
-    // Record version 1 kept outputs in the table `said`. The first commit migrates them, and they must not be delivered again.
+    // An earlier storage format kept outputs in the table `said`. The first commit moves them to `OUTPUT_TABLE`, and they must
+    // not be delivered again.
     let moved: Set<string> | null = null;
     for (const { room, table, key, value } of writes) {
       if (room !== FLOW_ACTOR) continue;
@@ -397,7 +406,8 @@ export class FlowClient {
   }
 
   /**
-   * Resolves `given`, which may be a chosen id, and calls `use` with the message's own id. `owner` names the method in errors.
+   * Resolves `given`, which may be a chosen id, and calls `use` with the message's internal id. `owner` names the method in
+   * errors.
    */
   #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
     return this.guard(async () => {
@@ -437,10 +447,15 @@ export class FlowClient {
     return traceSend(this.#port.traceSource, input, (trace) => this.#commit(contract, input, causation, packTrace(trace)));
   }
 
+  /**
+   * Stores a large payload as a blob, waits for queue capacity, and sends the input to the actor. For a duplicate, the receipt
+   * has the id of the first message, with `conflict` set if the data differs.
+   */
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
     const { type, value, id, idempotencyKey, to, options } = input;
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
-    // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is known.
+    // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
+    // for an existing message with that id.
     const known = options?.name === undefined ? null : readParts(this.#port, id);
     known?.catch(noop);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
@@ -484,8 +499,8 @@ export class FlowClient {
   }
 
   /**
-   * The result of an input that several agents may have handled. The result of the agent that offers the contract wins. Without
-   * one, any failure wins, and otherwise the first value that is not null.
+   * Loads the result of an input, which has one record for each agent that handled it. The result of the agent that offers the
+   * contract is preferred. If there is no such agent, a failure is preferred, and then the first value that is not null.
    */
   async #loadResult(id: string, last: ResultRecord | null): Promise<Json> {
     const records =

@@ -23,9 +23,9 @@ export interface Step {
 
 /** The argument of `spend`. The fields beyond `tokens` and `usd` appear in traces. */
 export interface SpendReport extends Spend {
-  /** The tokens of the prompt. Without `tokens`, they count against budgets. */
+  /** The tokens of the prompt. They count against budgets if `tokens` is not given. */
   readonly inputTokens?: number | undefined;
-  /** The tokens of the response. Without `tokens`, they count against budgets. */
+  /** The tokens of the response. They count against budgets if `tokens` is not given. */
   readonly outputTokens?: number | undefined;
   /** The name of the model. */
   readonly model?: string | undefined;
@@ -36,8 +36,9 @@ export interface SpendReport extends Spend {
 /** The options of `step`. */
 export interface StepOptions {
   /**
-   * Tries the function this often in total, or `Infinity`, before the step throws. If the handler does not deal with that, the message
-   * is a dead letter. Default: the agent's `maxAttempts` if there is a `backoff`; otherwise the step is retried with its handler.
+   * How many times to try the function before the step throws. May be `Infinity`. If the handler does not catch that error, the
+   * message becomes a dead letter. Default: the agent's `maxAttempts` if `backoff` is given. Without either option, a failed step
+   * is retried by running its handler again.
    */
   readonly maxAttempts?: number;
   /** The durable pauses between the step's attempts. An error's `retry-after` is added. Default: that of the agent. */
@@ -64,9 +65,12 @@ export interface CallAllOptions {
 
 /** What `callback` resolves with. Anyone with its URL or token can complete it, once. */
 export interface Callback {
-  /** The address to which a service posts. It starts with `SKEIN_PUBLIC_URL`, or the address of `skein up --listen`. Needs one of them. */
+  /**
+   * The address to which a service posts. It starts with `SKEIN_PUBLIC_URL`, or with the address of `skein up --listen`, so one
+   * of those must be set.
+   */
   readonly url: string;
-  /** For `app.callback`, if the application has its own route. */
+  /** The token to pass to `app.callback`, if the application receives the webhook on its own route. */
   readonly token: string;
   /** Waits durably for the data, or resolves with null once `timeoutMs` has passed. */
   readonly result: Promise<unknown>;
@@ -121,7 +125,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    */
   readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<T>;
   /**
-   * Registers a compensation. If the message is cancelled, they run as steps, the last one first, after its calls have stopped.
+   * Registers a compensation, which undoes earlier work. If the message is cancelled, its compensations run as steps, in reverse
+   * order, after the calls that it made have stopped.
    *
    * @example
    * const charge = await ctx.step('charge', pay);
@@ -129,7 +134,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    */
   readonly onAbort: (name: string, run: (step: Step) => unknown, options?: StepOptions) => void;
   /**
-   * Marks a change of the handler. False for a message that passed this point under the earlier code, and true for all others.
+   * Guards a change to the handler's code, so that messages in progress keep the old behaviour. Returns false for a message that
+   * passed this point under the earlier code, and true for all others.
    *
    * @example
    * if (ctx.patched('fraud-check')) await ctx.step('fraud-check', check);
@@ -140,8 +146,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   /** Waits for a number of milliseconds or until a date, across restarts and without holding a concurrency slot. */
   readonly sleep: (duration: number | Date) => Promise<void>;
   /**
-   * Waits for a signal that is sent to this message or to the input that it goes back to. A signal that came earlier counts too.
-   * Resolves with its data, or with null once `timeoutMs` has passed.
+   * Waits for a signal that is sent to this message, or to the input that led to it. A signal that arrived before the wait counts
+   * too. Resolves with its data, or with null once `timeoutMs` has passed.
    */
   readonly waitForSignal: {
     <T>(signal: Contract<T>): Promise<T>;
@@ -161,7 +167,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     options?: CallAllOptions,
   ) => Promise<R[]>;
   /**
-   * Sends a request that does not depend on this message, exactly once and at once. It goes on if this message ends or is cancelled.
+   * Starts an independent request without waiting for its result. The request is sent exactly once, without waiting for the
+   * handler to return, and continues if this message ends or is cancelled.
    *
    * @example
    * const { id } = await ctx.start(Remind, { order }, { delayMs: 86_400_000 });
@@ -198,7 +205,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     options?: Omit<CascadeOptions, 'idempotencyKey' | 'signal'> & Pick<StepOptions, 'reserve'>,
   ) => Promise<CascadeResult>;
   /**
-   * Asks every member that offers the contract, and waits durably for a quorum. A missed quorum is a result. Needs `fleet()`.
+   * Asks every member of the mesh that offers the contract, and waits durably for a quorum of answers. Missing the quorum is
+   * reported in the result, and does not throw. Needs `fleet()`.
    *
    * @throws MessageFailedError if no member matches.
    */
@@ -231,7 +239,10 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly learn: (fact: string | memory.LearnRequest) => void;
   /** Replaces fields of a recalled memory, as a step. A user's message can change only that user's memories. Needs `fleet()`. */
   readonly revise: (id: string, change: string | memory.Revision) => Promise<void>;
-  /** Erases a recalled memory, as a step, under the rules of `revise`. False if there is no such memory. Rejects if a copy had to be kept. Needs `fleet()`. */
+  /**
+   * Erases a recalled memory, as a step. A user's message can erase only that user's memories. Resolves with false if there is no
+   * such memory, and rejects if some copy of its text could not be erased. Needs `fleet()`.
+   */
   readonly forget: (id: string) => Promise<boolean>;
   /** Reads a feature flag of the fleet. The value is stored like a step's, so every run and replay gets the same. Needs `fleet()`. */
   readonly flag: <T extends FlagValue = FlagValue>(flag: FeatureFlag<T> | string, options?: ReadFlagOptions) => Promise<T>;
@@ -239,13 +250,19 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly random: () => number;
   /** A version 4 UUID from the same sequence as `random`. */
   readonly uuid: () => string;
-  /** Keeps the handler from being suspended until the promise settles. For I/O that is safe to repeat and is not in a step. */
+  /**
+   * Keeps the handler running until the promise settles. Otherwise a handler that also awaits a sleep, signal or call may be
+   * suspended and run again later. Use it for I/O that is safe to repeat and is not in a step.
+   */
   readonly busy: <T>(promise: Promise<T>) => Promise<T>;
   /** The same object for all messages of this agent, until the flow closes. */
   readonly runtime: AgentRuntime;
   /** The message with its id, type and correlation id. Comparing its `type` with that of a contract narrows its `data`. */
   readonly message: G;
-  /** When this attempt started, in milliseconds since the epoch. Once a step or wait is stored, it no longer changes: see `currentTime`. */
+  /**
+   * When this attempt started, in milliseconds since the epoch. Once a step or wait is stored, later runs see the same value. Use
+   * `currentTime` for the present time.
+   */
   readonly now: number;
   /** The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. */
   readonly attempt: number;

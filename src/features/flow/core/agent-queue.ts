@@ -1,7 +1,11 @@
 /**
  * The queue of one agent, which decides which item (a message at this agent) may start next. It enforces the order within each
- * lane (ordering key), priorities, the agent's concurrency and rate limit, and its circuit breaker. It holds only the keys of
- * items, is rebuilt from them on load, and neither sets timers nor starts handlers itself.
+ * lane (the items with one ordering key), priorities, the agent's concurrency (`atOnce`) and rate limit, and its circuit breaker.
+ * It holds only the keys of items, is rebuilt from the stored items on load, and neither sets timers nor starts handlers itself.
+ *
+ * A run is one call of the handler, and occupies one concurrency slot. The breaker gives each run a permit, which is handed back
+ * with the outcome. While the breaker is open, it lets single runs through as probes. Compensations are the undo steps of a
+ * cancelled item.
  */
 import { HighChurnMap } from '../../../core/kernel/index.ts';
 import { AgentCircuit, NO_PERMIT } from './breaker.ts';
@@ -18,9 +22,9 @@ const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000];
 export type RunHealth = 'worked' | 'failed' | 'unclear' | 'halted';
 
 /**
- * The concurrency and rate limits that a partition shares with the other partitions of a cluster. They are the actor's only input
- * that is not a message, and decide only when a handler starts. After a refusal, the implementation sends the actor a message
- * once it is worth asking again.
+ * The concurrency and rate limits that a partition shares with the other partitions of a cluster. The actor calls them directly
+ * instead of by message. That is safe because they decide only when a handler starts. After a refusal, the implementation sends
+ * the actor a message when it should ask again.
  */
 export interface SharedLimits {
   /** Takes a slot for one more handler, and a unit of the rate unless the attempt `isResumed`. Higher priorities get slots first. */
@@ -45,10 +49,12 @@ export class AgentQueue {
   /** The number of failed attempts of each item in `#ready` that has any. */
   readonly #failures = new Map<string, number>();
   readonly #shared: SharedLimits | undefined;
+  /** The circuit breaker's permit of each running item. */
   readonly #permits = new HighChurnMap<string, number>();
   #pausedUntil = 0;
+  /** The time until which the rate limit allows no new attempt. */
   #limitedUntil = 0;
-  /** While a halt blocks the agent: the pause until one message tries again. Otherwise 0. */
+  /** While a halt blocks the agent: the length of the pause before one message is tried again. Otherwise 0. */
   #haltedMs = 0;
   size = 0;
   /** The number of items that wait for a timer, a signal, a call or an approval. They do not count towards a full queue. */
@@ -115,8 +121,9 @@ export class AgentQueue {
   }
 
   /**
-   * Takes a slot for the next item and returns its key, or null if none may start. With `isHeldBack`, only compensations may
-   * start. An item that `hasPermit` refuses (under per-key limits) is withdrawn.
+   * Takes a slot for the next item and returns its key, or null if none may start. Compensations come first, then resumed
+   * attempts, and then new attempts. With `isHeldBack`, only compensations may start. `hasPermit` checks the agent's per-key
+   * limits, and an item that it refuses is withdrawn.
    */
   begin(now: number, isHeldBack: boolean, hasPermit?: (key: string) => boolean): string | null {
     if (hasPermit !== undefined && !isHeldBack && this.#compensations.size === 0) this.#withdrawLimited(now, hasPermit);
@@ -183,7 +190,8 @@ export class AgentQueue {
 
   #withdrawLimited(now: number, hasPermit: (key: string) => boolean): void {
     for (let checked = ''; (this.#resumed.size > 0 || this.#ready.size > 0) && this.#hasSlot(now, this.#resumed.size > 0);) {
-      // Requesting a permit can queue another item, which already has its permit, ahead of this one. So check the head again.
+      // Requesting a per-key permit can put another item, which already has one, ahead of this item. So check the head of the
+      // queue again, until it stays the same.
       const key = this.#resumed.size > 0 ? this.#resumed.first : this.#nextReady();
       if (key === checked) return;
       if (hasPermit(key)) checked = key;
@@ -211,8 +219,8 @@ export class AgentQueue {
   }
 
   /**
-   * The probe for an open breaker: the newest untried message, which is least related to the failures, or else the one with the
-   * fewest failures.
+   * Chooses the item to try while the breaker is open. It prefers the newest item that has not failed yet, which is least likely
+   * to share the cause of the failures. Otherwise it takes the item with the fewest failures.
    */
   #chooseProbe(hasUntried: boolean): string {
     if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));

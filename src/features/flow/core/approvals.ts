@@ -16,11 +16,17 @@ export const APPROVAL_TABLE = 'approval';
 /** The system agent that holds an output of the flow while it waits for approval. */
 export const OUTPUT_AGENT = 'skein-output';
 
-/** The system agent that a fleet calls with `TOOL_TYPE`, so that a tool call passes the policy gate. Its handler does nothing. */
+/**
+ * The system agent through which a tool call passes the policy gate: the fleet calls it with a `TOOL_TYPE` message. Its handler
+ * does nothing.
+ */
 export const TOOL_AGENT = 'skein-tool';
 export const TOOL_TYPE = 'skein.intent.tool.v1';
 
-/** The suffix of the id of a gate decision that admitted a gated message on condition that it waits for approval. */
+/**
+ * A message whose contract has the risk `gated` passes the policy gate when it is sent. If it needs approval, the gate lets it in
+ * and adds this suffix to its decision's id. The message then waits at each receiver.
+ */
 export const HELD_SUFFIX = '/held';
 
 const ID_DIGITS = 16;
@@ -51,7 +57,7 @@ export function approvalId(hash: string): string {
   return `approval/${hash.slice(0, ID_DIGITS)}`;
 }
 
-/** Whether the gate admitted this gated message on condition that it waits for approval. */
+/** Whether the gate has marked this message with `HELD_SUFFIX`. A message's `approvals` list the gate's decisions on it. */
 export function isHeld({ approvals }: FlowMessage): boolean {
   return approvals.some((text) => text.includes(`${HELD_SUFFIX}@`));
 }
@@ -80,14 +86,18 @@ export class Approvals {
   }
 
   /**
-   * The approval state for the payload of every attempt. Once requested, approval is needed even if the policy has changed since.
+   * The approval state to include in the payload of each attempt, for the policy gate. Once approval was requested, it is
+   * required even if the policy has changed since.
    */
   approvalState(messageId: string): { readonly approval?: ApprovalState } {
     const record = this.#records.get(messageId);
     return record === undefined ? {} : { approval: { decision: record.decision } };
   }
 
-  /** Call when the policy gate's verdict for this agent was `ask`. Only the first call for a message creates a request. */
+  /**
+   * Call when the policy gate has decided that this agent needs approval to handle the message. Only the first call for a message
+   * creates a request.
+   */
   ask(agent: string, message: FlowMessage, reason: string, now: Millis, out: Effects): ApprovalOutcome {
     const record = this.#records.get(message.id);
     if (record === undefined) {

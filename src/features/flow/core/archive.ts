@@ -1,6 +1,7 @@
 /**
- * What a flow actor keeps of finished work: the numbered output log, the results of inputs, and views (a message's attributes,
- * status and stream). All are cold records, which stay on disk and are read by key, and this file deletes them when they expire.
+ * Stores and expires what a flow actor keeps of finished work: the numbered output log, the results of inputs, and views (a
+ * message's attributes, status and stream of chunks, which is stored in batches). All are cold records, which stay on disk and
+ * are read by key. `out.read` requests such records, and they arrive as a later input of the actor.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
@@ -11,7 +12,10 @@ import { deleteView, type ExpiredView } from './views.ts';
 
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';
-/** An index by age for expiry. Each key is a time followed by a key of `RESULT_TABLE`, or by the name of an `ExpiredView`. */
+/**
+ * An index by age, for expiry. Each key starts with a time. For a result, the rest is its key in `RESULT_TABLE` and the value is
+ * `true`. For a view, the value is an `ExpiredView`.
+ */
 export const RESULT_AGE_TABLE = 'result-age';
 /** Has a single record, the `OutputRange`. */
 export const RANGE_TABLE = 'output-range';
@@ -48,7 +52,10 @@ export interface ResultRecord extends Ending {
   readonly isLast: boolean;
   /** No other agent receives the input. */
   readonly isOnly: boolean;
-  /** The partition that handled the input, if that is another one. Only that partition learns of a retry of its dead letter. */
+  /**
+   * The partition that handled the input, if it is not this one. If the input's dead letter is retried, only that partition has
+   * the new result.
+   */
   readonly remote?: number;
 }
 
@@ -77,7 +84,7 @@ export class Archive {
     this.#range = range as unknown as OutputRange;
   }
 
-  /** Moves an output from the table `said`, which record version 1 kept in memory. Call it in output order. */
+  /** Moves an output from the table `said`, which an earlier storage format used. Call it in output order. */
   migrate(key: string, output: Json, out: ColdEffects): void {
     const last = Number(key);
     out.put('said', key, null);
@@ -116,7 +123,10 @@ export class Archive {
     out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: 1 });
   }
 
-  /** Deletes the expired records among those that the read `EXPIRY` has returned. */
+  /**
+   * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the next page or sets the timer.
+   * `deleteView` returns what remains of a view that is too large to delete at once, or null.
+   */
   deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     this.#isSweeping = records.length > 0;
     let deletesLeft = BATCH_DELETES_MAX;

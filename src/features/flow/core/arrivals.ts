@@ -1,8 +1,13 @@
 /**
- * In a cluster, a fleet's flow is split into partitions that exchange numbered transfers (see `streams.ts`). This file applies
- * the transfers that another partition has sent: messages, results, cancellations, signals and permits.
+ * In a cluster, a fleet's flow is split into partitions that send each other numbered transfers (`streams`). This file applies
+ * the transfers that another partition has sent: messages, results, cancellations, signals, and permits under per-key limits.
  *
- * An item is one message at one agent. A stand-in is a local item that waits for the result of an item in another partition.
+ * An item is one message at one agent, and `lines` are the agents' queues. A stand-in is a local item that waits for the result
+ * of an item in the partition `remote`; that item has the stand-in's partition as its `origin`. An item's `owner` is the item
+ * that called it. `recovery.retained` keeps the progress or result (`ending`) of a callee, in case the call is repeated.
+ *
+ * `spans` tracks which partitions work on an input. One of them, the `root`, stores the input's signals. Another partition
+ * requests a signal with `want`, sends back an unused one with `signal-returned`, and reports the end of its work with `release`.
  */
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
 import { decodeMessageRecord } from './items.ts';
@@ -76,8 +81,8 @@ export class Arrivals {
       case 'signal': {
         const { id, name, data } = transfer;
         if (!work.waits.deliver(id, name, data, out)) return streams.send(from, { ...transfer, is: 'signal-returned' }, out);
-        // The partition that keeps the signals records one request for each partition and name, so repeat those that are still
-        // open.
+        // The root remembers only one request for each partition and signal name. Other handlers here may still be waiting, so
+        // request their signals again.
         for (const awaited of work.waits.describe(id).awaited) spans.want(id, awaited, out);
         return;
       }
@@ -93,6 +98,7 @@ export class Arrivals {
     const message = this.#partition.unpack(transfer.message);
     const { correlation } = message;
     spans.received(correlation, from, root, out);
+    // Merge the sender's loop-detection counters for this input, if they are newer or higher.
     if (followed !== undefined) {
       const known = work.trackInput(correlation, followed.at);
       if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))

@@ -1,6 +1,8 @@
 /**
- * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the messages that have failed, so that an
- * outage does not use up their attempts. Untried messages continue as probes, because the failures may be those of a few bad messages.
+ * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the messages that have failed, so
+ * that an outage does not use up their attempts. Messages that have not been tried yet still run, at a limited rate, because the
+ * failures may come from a few bad messages. A run (one call of the handler) that starts while the breaker is open is a probe,
+ * and its success closes the breaker.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { CircuitBreaker } from '../../../core/structures/index.ts';
@@ -10,7 +12,7 @@ import type { FlowAgent } from './plan.ts';
 export const BREAKER_TABLE = 'breaker';
 
 const DEFAULTS = { failures: 10, pauseMs: 1_000, maxPauseMs: 30_000 };
-const PROBE_MS_MAX = 3_600_000; // an agent without a timeout still gets another probe
+const PROBE_MS_MAX = 3_600_000; // how long to wait for a probe at most, so that an agent without a timeout still gets another one
 const UNTRIED_EVERY_MS = 100;
 const UNTRIED_BURST = 10;
 /** The permit of a run that the breaker does not count, except that its success closes the breaker. */
@@ -26,7 +28,7 @@ export interface BreakerStatus {
 
 export class AgentCircuit {
   isOpen = false;
-  /** The time at which the run that `admit` last refused may start. */
+  /** When `admit` has refused a run: the time at which to ask again. */
   waitsUntil: Millis = 0;
   readonly #circuit: CircuitBreaker | null;
   /** Whether a failed probe would make its message a dead letter. Untried messages are then held back like the others. */

@@ -3,8 +3,11 @@
  * handler, step or call while its own budget or the flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a
  * window of one day starts at midnight UTC.
  *
- * An item is one message at one agent, with the key `<agent>/<message id>`, and `at` is the position of an operation in its step
- * log. A metered agent is not paused by a budget: only its steps that reserve wait, and they may get less than they ask for.
+ * An item is one message at one agent, with the key `<agent>/<message id>`. An operation is a step or call of its handler, and
+ * the parameter `at` is the operation's position in the item's step log.
+ *
+ * An agent with `isMetered` is an exception: an exhausted budget does not pause it. Only those of its steps that reserve an
+ * amount have to wait, and they may be granted less than they ask for.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -34,8 +37,8 @@ export interface Spend {
 
 /**
  * A charge for work that was done outside a handler. `key` is the key of the item that pays, which need not exist, and `entry` is
- * written to the ledger. The actor replies with the budget that `spend` exceeds (without `spend`, one that is exhausted), or
- * null.
+ * written to the ledger. The actor replies with the budget that `spend` exceeds, or null. If `spend` is absent, it replies with a
+ * budget that is exhausted, or null.
  */
 export interface Charge {
   readonly key: string;
@@ -67,7 +70,10 @@ export interface BudgetStatus {
   readonly reserved?: Required<Spend>;
   /** Whether a limit is reached, so that no handler, step or call starts. */
   readonly exhausted: boolean;
-  /** When the next window lifts the pause, in milliseconds since the epoch. Null if not exhausted, or if only a higher limit does. */
+  /**
+   * When the next window lifts the pause, in milliseconds since the epoch. Null if the budget is not exhausted, or if only
+   * raising the limit would help.
+   */
   readonly resumesAt: number | null;
 }
 
@@ -177,7 +183,7 @@ export class Budgets {
     return this.#accounts.get(agent)?.total ?? ZERO;
   }
 
-  /** Whether the agent must not start a handler now. A timer wakes the actor when a window ends. */
+  /** Whether the agent must not start a handler now. It first starts a new window in each account whose window has ended. */
   isPaused(agent: string, now: Millis, out: Effects): boolean {
     if (this.#accounts.size === 0) return false;
     if (now >= this.#windowEndsAt) {
@@ -291,8 +297,8 @@ export class Budgets {
   }
 
   /**
-   * How much of `usd` to reserve: for a metered agent, at most what its budgets have left. The reservations of others do not
-   * reduce the amount, because they may go unused. The step waits for them instead.
+   * How much of `usd` to reserve. A metered agent gets at most what its budgets have left. Other steps' reservations are not
+   * subtracted, because they may go unused; `admit` makes the step wait for them instead.
    */
   #affordable(agent: string, usd: number, now: Millis): Reservation {
     let most: Reservation = { usd, renewsAt: null, isWhole: false };
@@ -316,11 +322,12 @@ export class Budgets {
     }
   }
 
+  /** In a cluster: whether the spending of all partitions together blocks this account. If so, sets a timer to check again. */
   #isSpentElsewhere(accountName: string, now: Millis, out: Effects, wanted?: Spend): boolean {
     const limit = this.#limits.get(accountName) ?? null;
     const until = limit === null ? null : (this.#shared?.pausedUntil(accountName, limit, now, wanted) ?? null);
     if (until === null) return false;
-    // The timer that is due is replaced below.
+    // If the previous recheck is already due, forget it, so that the next line sets a new timer.
     if (this.#recheckAt <= now) [this.#recheckAt, this.#mayHaveFreedBudget] = [Infinity, true];
     if (until < this.#recheckAt) out.timer(SHARED_TIMER, (this.#recheckAt = until));
     return true;

@@ -72,8 +72,9 @@ export class Calls {
   }
 
   /**
-   * The value of `ItemRecord.callers` for a call that `caller` makes: the nearest agents and lanes, in any partition, that wait
-   * for it.
+   * Lists the agents and lanes that would wait for a call that `caller` makes, nearest first. The callee stores the list as
+   * `callers`, so that recursion and deadlocks are detected across partitions. An item without an ordering key has its own id as
+   * its lane, which is left out.
    */
   callerChain(caller: Item, getLane: (item: Item) => string): string[] {
     const chain = new Set<string>();
@@ -88,8 +89,9 @@ export class Calls {
   }
 
   /**
-   * Whether `first` can only finish after `caller` has. An item waits for its callees, and for the first item with its ordering
-   * key. A cycle can only be closed by a new call, because an item that has not started has made none.
+   * Whether `first` can only finish after `caller` has, so that a call from `caller` that waits for `first` would deadlock. An
+   * item waits for its callees, and for the first item in its lane. Checking at each new call is enough, because a newly queued
+   * item has made no calls and so cannot complete a cycle.
    */
   waitsFor(first: Item, caller: Item, firstInLane: (item: Item) => Item | undefined): boolean {
     const seen = new Set([first]);

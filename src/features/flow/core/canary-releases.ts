@@ -1,7 +1,10 @@
 /**
- * The canary releases of all agents of a flow actor. Chooses the version that handles each item (a message at an agent), and
- * writes the records and ledger entries of the releases. `canary.ts` makes the decisions. In stored fields, `edition` is a
- * canary's version id.
+ * The canary releases of all agents of a flow actor. A `Release` is the stored state of one canary: its share of the messages,
+ * its failure counts, and whether it was promoted or rolled back. The class `Canary` makes those decisions. This file chooses the
+ * version that handles each item (a message at an agent), and writes the records and ledger entries.
+ *
+ * An agent's `next` is its canary. An item's record has `returned` once the canary has failed on it permanently and the stable
+ * version has taken over.
  */
 import type { flow } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -53,8 +56,8 @@ export class CanaryReleases {
   }
 
   /**
-   * The canary version for the item's next run, or undefined for the stable version. A message with stored steps keeps its
-   * version if it can.
+   * The canary version for the item's next run, or undefined for the stable version. A message that already has stored steps
+   * (`record.log`) stays with its version, unless that was rolled back.
    */
   choose({ record }: Item, routingKey: string): string | undefined {
     const canary = record.returned === undefined ? this.#canaries.get(record.agent) : undefined;
@@ -73,8 +76,8 @@ export class CanaryReleases {
   }
 
   /**
-   * Counts an attempt. `ms` is its duration, or null if it failed. A message that the canary has already failed on is not counted
-   * against the stable version.
+   * Counts an attempt towards the canary's verdict. `ms` is its duration, or null if it failed, and `isLast` means that no retry
+   * follows. A message that the canary has already failed on is not counted against the stable version.
    */
   judge(item: Item, ms: number | null, isLast: boolean, now: Millis, out: Effects): void {
     const { agent, edition = null, returned } = item.record;

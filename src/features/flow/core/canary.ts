@@ -3,8 +3,8 @@
  * between the two, counts their outcomes, and decides when to widen the share, promote or roll back. A message is routed by its
  * ordering key, and a key that has moved to the canary stays there while the share grows.
  *
- * The statistical test is `judgeCanary` in `core/structures`. The class only computes the `Release` record, which its caller
- * stores. In stored fields, `edition` is the canary's version id.
+ * The statistical test is `judgeCanary`. It returns `worse`, `open` (more data is needed), or `harmless` (the next share would
+ * add at most `costMax` failures per million messages). The class only computes the `Release` record, which its caller stores.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import {
@@ -17,7 +17,10 @@ import {
 import type { CanaryPlan } from './plan.ts';
 
 const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
-/** Allows a wrong verdict in 1 of 100 releases, divided among the tests: 2 versions, 3 rates and 2 shares. */
+/**
+ * Each confidence bound may be wrong with a probability of 1 / `ODDS`. That allows a wrong verdict in 1 of 100 releases, divided
+ * among the bounds: 2 versions, 3 failure rates and 2 shares.
+ */
 const ODDS = 100 * (2 * 3 * 2);
 const JUDGE_EVERY = 16; // while nothing fails, the counts are judged once per this many first attempts
 const LATE_ALLOWED = 50_000; // late messages per million, which is what a p95 target allows
@@ -106,7 +109,7 @@ export class Canary {
   }
 
   /**
-   * Counts one attempt of the canary, or of the stable version if `edition` is null. Returns the changed release if that led to a
+   * Counts one attempt of the canary, or of the stable version if `version` is null. Returns the changed release if that led to a
    * decision, and otherwise null.
    */
   recordAttempt(version: string | null, { isFirst, isLast, ms }: AttemptOutcome, now: Millis): Release | null {
@@ -165,9 +168,9 @@ export class Canary {
 const BY_PARTITIONS = 'the other partitions';
 
 /**
- * The decision for a whole cluster, from the release of each partition, or null if there is none. An operator's decision, which
- * the first partition receives, has priority. Otherwise the canary is rolled back if one partition has done so, or if the summed
- * counts at one share are worse.
+ * The decision for a whole cluster, from the release of each partition, or null if there is none. An operator's decision has
+ * priority. It goes to the first partition, whose `why` then reads "decided by <name>". Otherwise the canary is rolled back if
+ * any partition has rolled it back, or if the summed counts of the partitions with the same share show that it is worse.
  */
 export function fleetVerdict(
   { costMax }: CanaryPlan,
@@ -188,8 +191,8 @@ export function fleetVerdict(
 }
 
 /**
- * The share that all partitions should move to, if `fleetVerdict` returns null. Widening the share needs the counts of every
- * partition.
+ * The share that all partitions should move to, or null to stay. Call it when `fleetVerdict` has returned null. Widening the
+ * share needs the counts of every partition.
  */
 export function fleetStep({ costMax }: CanaryPlan, releases: readonly (Release | null)[]): { share: number; why: string } | null {
   const known = releases.filter((one) => one !== null);

@@ -1,7 +1,12 @@
 /**
  * Cancels items (messages at an agent) in the flow actor, together with the items that they have called. If the agent registers
- * compensations with `ctx.onAbort`, its item is not removed at once. When its run and its callees have stopped, the handler is
- * replayed to find the compensations and run them.
+ * compensations (undo steps) with `ctx.onAbort`, its item is not removed at once. When its handler and its callees have stopped,
+ * the handler is replayed to find the compensations and run them.
+ *
+ * In an item's record, `owner` is the key of its caller, `run` is set once its handler has started, and `log` is the length of
+ * its step log. If another partition handles the item, `remote` is that partition, and `unsent` means that the message has not
+ * gone there yet. Conversely, `origin` is a partition that waits for this item. `recovery.retain` keeps a callee's progress or
+ * result, in case its caller repeats the call.
  */
 import type { Id } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
@@ -27,6 +32,7 @@ export class Cancellation {
     this.#compensating.add(agent);
   }
 
+  /** Whether the agent may have compensations. An at-most-once agent (`once`) has none, since its handler cannot be replayed. */
   compensates(agent: string): boolean {
     const { compensates, kind } = this.#work.lines.get(agent)!.agent;
     return kind !== 'once' && (compensates === true || this.#compensating.has(agent));
@@ -71,8 +77,8 @@ export class Cancellation {
         this.stopped(item, context, out);
         continue;
       }
-      // Report the cancellation at once, unless compensations will run or another partition waits. Those get it when the item has
-      // stopped.
+      // Report the cancellation to whoever awaits the item at once. If compensations will run, or another partition is waiting,
+      // it is reported only when the item has stopped.
       if (!this.compensates(record.agent) && record.origin === undefined)
         work.reportEnding(item, cancelledEnding(item), context, out);
     }
@@ -92,13 +98,15 @@ export class Cancellation {
     const { record } = item;
     const wasHeld = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
     if (record.run === undefined || wasHeld || !this.compensates(record.agent)) return this.end(item, null, context, out);
+    // Queue a fresh attempt for the compensations: `before` discounts the earlier failures, and `from: 0` removes any retry
+    // delay.
     Object.assign(record, { compensating: true, awaitsCallees: true, before: item.failures, refusal: undefined, from: 0 });
     work.requeue(item);
   }
 
   /**
-   * Removes a cancelled item. `outcome` is how its compensations ended (true if any ran) or, if another partition handled the
-   * item, what that partition reported.
+   * Removes a cancelled item. `outcome` is how its compensations ended; its `value` is true if any ran. If another partition
+   * handled the item, `outcome` is what that partition reported.
    */
   end(item: Item, outcome: Ending | null, context: Context, out: ColdEffects): void {
     const work = this.#work;
@@ -106,7 +114,7 @@ export class Cancellation {
     const { recovery } = work;
     const isHere = record.remote === undefined && record.deferred === undefined;
     const isOwned = record.owner !== undefined || (isHere && recovery.retained.get(item.key) !== undefined);
-    // If the caller repeats the call, compensated work must start from the top, under new idempotency keys.
+    // If the caller repeats the call, work that was compensated must start from the beginning, under new idempotency keys.
     if (isOwned && isHere && outcome?.value === true) recovery.restart(item, context.nextId(), out);
     const keepsLog = isOwned && isHere;
     if (keepsLog) {

@@ -1,6 +1,9 @@
 /**
  * Holds back the items (messages at an agent) that join their agent's queue later: those that were sent with a delay, and those
  * of an agent that debounces. An item's lane is its ordering key, and `record.from` is the time at which it is due.
+ *
+ * `record.delayed` has a `date` if the sender gave a wall-clock time, which `clockOffset` converts to the host's time. While an
+ * item is debounced, it has `since`, the start of its burst of messages.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';

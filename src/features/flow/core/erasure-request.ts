@@ -15,7 +15,7 @@ export interface ErasureRequest {
    * written it and its ordering key is not this user's id.
    */
   readonly states?: readonly string[];
-  /** A key to add to `USER_TABLE`. */
+  /** A key to add to the user index, to record the erasure's progress so that it can be repeated after a crash. */
   readonly mark?: string;
   readonly entry?: AuditEntry;
 }

@@ -2,7 +2,9 @@
  * The flow actor's part in erasing an end user. The eraser, which runs outside the actor, finds the records. The actor removes
  * them, together with its copies in memory.
  *
- * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as JSON, or `#` and a hash if that is long.
+ * A state is what an agent stores for one ordering key. Its `owner` is `<agent>/<lane>`, where the lane is the ordering key as
+ * JSON, or `#` and a hash if that is long. The user index (`USER_TABLE`) lists each state's writers: the users whose messages
+ * have written it.
  */
 import type { ColdEffects, Context, RecordsInput } from '../../../core/ports/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
@@ -60,6 +62,10 @@ export class Erasure {
     for (let index = 0; index < PARTS_MAX; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
   }
 
+  /**
+   * Removes one record through the component that holds it in memory. An unfinished message (item) is cancelled. A circuit
+   * breaker's record stays, and only its error text, which may quote the user, is replaced.
+   */
   #remove(table: string, key: string, context: Context, out: ColdEffects): void {
     const { items, cancellation, recovery, waits } = this.#work;
     const [item, breaker] = [items.get(key), this.#breakers.get(key)];

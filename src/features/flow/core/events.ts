@@ -9,8 +9,9 @@ export const EVENT_TABLE = 'event';
 const RING = 1_024; // slots in the ring buffer: more events than one commit usually has
 
 /**
- * Something that happened to a message. `failed` is one attempt of the handler or of a step, `waiting` a sleep, signal or call,
- * `paused` a halt, an approval or a budget, and `resumed` a retried dead letter. The breaker's events name the message that caused them.
+ * Something that happened to a message. `failed` means that one attempt of the handler or of a step failed. `waiting` means that
+ * it waits for a sleep, signal or call, and `paused` that a halt, an approval or a budget holds it. `resumed` means that its dead
+ * letter was retried. A circuit breaker's events name the message that caused them.
  */
 export interface FlowEvent {
   readonly kind:
@@ -27,7 +28,7 @@ export interface FlowEvent {
   readonly agent: string;
   /** The id of the message. */
   readonly id: Id;
-  /** The id of the input that the message goes back to. */
+  /** The id of the input that led to the message. */
   readonly correlation: Id;
   /** The type of its contract. */
   readonly type: string;

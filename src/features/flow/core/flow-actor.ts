@@ -1,10 +1,14 @@
 /**
  * The actor `flow`. It owns every message from its arrival until each agent that receives it has finished. A handler runs as an
  * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it.
- * This file loads the records and dispatches the inputs, and `workload.ts` and `runs.ts` act on them.
  *
- * An item is one message at one agent, and `lines` are the agents' queues. In a cluster, each partition of a fleet has its own
- * actor. A message with a gated contract passes through the host's policy gate and then comes back to the actor.
+ * This file loads the records and dispatches the inputs. `Workload` holds the items (an item is one message at one agent) and the
+ * agents' queues (`lines`). `Runs` starts handlers and processes their reports and outcomes; its `editions` are the canaries. A
+ * message whose contract has the risk `gated` passes through the host's policy gate and then comes back to the actor.
+ *
+ * In a cluster, each partition of a fleet has its own actor. `streams` carries numbered transfers, such as messages and results,
+ * between partitions. `spans` tracks which partitions work on an input. One of them stores the input's signals, and `isBranch` is
+ * true in the others.
  */
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
@@ -175,7 +179,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     work.restore(items, now, out);
     for (const item of items) runs.reserveForCalls(item, out);
     work.items.flush(out);
-    out.timer(EXPIRY, now); // this timer is also the actor's first input, which starts the handlers
+    out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
   }
 
   handle(input: ColdActorInput | LocalInput, context: Context, out: ColdEffects): void {
@@ -243,6 +247,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     this.#work.partition!.streams.load(table, key, value);
   }
 
+  /**
+   * Writes the partition's pending changes. When the work on an input has ended, its unused signals expire, or go to the `heir`:
+   * a partition that has a dead letter of that input.
+   */
   #flushPartition(now: Millis, out: ColdEffects): void {
     const { partition, items, waits, lines, recovery } = this.#work;
     if (partition === undefined) return;
@@ -267,11 +275,15 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (retried !== undefined) return work.requeue(retried);
     this.#runs.budgets.fire(timer);
     const woken = work.waits.fire(timer, now, out);
-    // Reset the loop detection: a cycle that waits for a timer in each round is meant to go on.
+    // Reset the loop detection for this input. A cycle of messages that waits for a timer in each round is intentional.
     const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
     if (input !== undefined) Object.assign(input, { looped: 0, since: now });
   }
 
+  /**
+   * Handles the result of a read from the store. For an item, the result is its message, which was needed to send it to another
+   * partition (`unsent`), to make it a dead letter (`refusal`), or to start its handler.
+   */
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
     const [work, { key, records }] = [this.#work, input];
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
@@ -283,7 +295,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const { refusal, unsent, running } = item.record;
     if (unsent === true) work.delegate(item, out);
     else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
-    // Otherwise the item has lost its slot meanwhile.
+    // The read was for starting the handler. Do that only if the item still holds its concurrency slot.
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
   }
 
@@ -348,7 +360,11 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     }
   }
 
-  /** Accepts a message: an input, a gated message that has passed the policy gate, or a retried dead letter. */
+  /**
+   * Accepts a message: an input, a gated message that has passed the policy gate, or a retried dead letter. An input may be
+   * wrapped in a `TakeIntent` or `TakeAnyIntent`. A retried dead letter names its agent in `audience`. The sender of an input
+   * gets a receipt, `<message id> <checksum of the data>`, by which it recognises a duplicate with different data.
+   */
   #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { address, takes, namesSenders } = this.#options;
@@ -377,8 +393,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
-    // The chosen id belongs to a message of another contract. Reply with a checksum that cannot match, so that the sender sees a
-    // conflict.
+    // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
+    // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
     if (!isOwn) work.trackInput(correlation, context.now);
     const person = sendingPerson(envelope, address);
@@ -414,8 +430,8 @@ function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | 
 }
 
 /**
- * The id under which the result of a retried dead letter is stored. A dead letter of an input has it at the end of its
- * idempotency key.
+ * The id under which the result of a retried dead letter is stored. If the dead letter was an input, that id is the third word of
+ * the retry's idempotency key.
  */
 function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
   const id = idempotencyKey.split(' ')[2];
