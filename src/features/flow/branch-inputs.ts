@@ -101,7 +101,7 @@ export class BranchInputs {
     for (const hash of names.keys())
       this.#seen.set(hash, this.#seen.has(hash) && this.#seen.get(hash) !== branch ? null : branch);
     const use = { started, subject, names };
-    // `void` is the state of a logged operation that has no effect on record.
+    // A logged operation in the state `void` has to start again, so it counts as new.
     const isNew = stored === undefined && (logged?.state ?? 'void') === 'void';
     if (isNew && (names.size > 0 || captured.isPartial)) started.inputs = [...names.keys()];
     if (isNew && captured.isPartial) this.#partial.add(at);

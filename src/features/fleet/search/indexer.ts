@@ -91,6 +91,7 @@ async function indexPage(partition: PartitionReader, tables: SearchTables): Prom
       : (JSON.parse(head.state) as IndexerState);
   const page = await tables.journal(cursor);
   if (page.prunedBefore > prunedBefore) return tables.prune(page.prunedBefore).then(() => null);
+  // `isCurrent` means that the index has reached the end of the journal.
   const progress = { secret, at: head.at, isCurrent: page.isLast, prunedBefore };
   if (page.cursor === cursor) return progress;
 

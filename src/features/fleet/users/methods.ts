@@ -24,7 +24,7 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
       const { eraseUser } = await import('./erase.ts');
       const note = { user: userHash(userKey(id)), at: Date.now() };
       const erasure = await eraseUser(await holders(), note, { by: by?.person ?? 'the application', isRunning });
-      // If nothing was found and the id looks like an abbreviated one, say so in `unreached`, the notes on what may remain.
+      // Long user ids are displayed shortened. If such a form was passed and nothing was found, add a note about that.
       return erasure.messages + erasure.memories === 0 && looksShortened(id)
         ? { ...erasure, unreached: [...erasure.unreached, SHORTENED_ID] }
         : erasure;
