@@ -1,6 +1,10 @@
 /**
- * Builds the parts of a flow that do not depend on where it runs: its validated plan, its actor, and a function that connects its
- * handlers and callers to a host. An embedded flow, a cluster partition and a simulation all start from this description.
+ * Builds the parts of a flow that do not depend on where it runs: its validated plan (the agents' contracts and limits as plain
+ * data), its actor, and a function that connects its handlers and callers to a host. An embedded flow, a cluster partition and a
+ * simulation all start from this description.
+ *
+ * `takes`, `says` and `onSaid` are older names of `inputs`, `outputs` and `onOutput`. An agent's `offers` are the contracts that
+ * it can be called with, and `atOnce` is its concurrency.
  */
 import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../../core/kernel/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
@@ -37,7 +41,7 @@ const OUTPUT_CONCURRENCY = 8;
 
 /** What `fleet()` adds to a flow. */
 export interface FlowInternals {
-  /** The fleet's name. An agent is then the source of its gated messages. */
+  /** The fleet's name. If it is set, a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly fleet?: string | undefined;
   /** Returns the members to add to a handler's context or to replace in it. */
   readonly extendContext?: FlowServices['extendContext'];
@@ -56,7 +60,10 @@ export interface FlowInternals {
    * nothing more is committed.
    */
   readonly isHeld?: (() => boolean) | undefined;
-  /** Runs the handler of a message that may have crashed the process, while no other such handler of the process runs. */
+  /**
+   * Runs the handler of a message that is suspected of having crashed the process. Only one such handler runs in the process at a
+   * time.
+   */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
@@ -208,8 +215,8 @@ export function guarded<T>(what: string, callback: ((value: T) => unknown) | und
 }
 
 /**
- * The highest cap under which all demands together fit into `total` (max-min fairness). What a small demand leaves goes to the
- * larger ones.
+ * The highest cap under which all demands together fit into `total` (max-min fairness). For example, the demands 1, 8 and 9 with
+ * a total of 11 give a cap of 5.
  */
 function fairShare(demands: readonly number[], total: number): number {
   let left = total;
@@ -221,6 +228,10 @@ function fairShare(demands: readonly number[], total: number): number {
   return total;
 }
 
+/**
+ * Completes the agents' plans with the system outputs, a halt scope and a cap on concurrency, and adds the system agent for
+ * outputs.
+ */
 function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
   const share = fairShare(
     agents.map(({ plan }) => plan.atOnce),
@@ -228,12 +239,13 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
   );
   const planned = agents.map(({ plan, run }) => {
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
-    // Add the halt scope of the address `agent:<flow>/<agent>`, if it is a valid scope and the agent is below the limit on
-    // scopes.
+    // Add a halt scope for this agent of this flow, so that a halt of `agent:<flow>/<agent>` stops it. Skip it if the name is no
+    // valid scope, or the agent already has `SCOPES_MAX` scopes.
     const own = `agent/${fleet}:${plan.name}`;
     const scopes = isHaltScope(own) && plan.scopes.length < SCOPES_MAX ? [own, ...plan.scopes] : plan.scopes;
     return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
   });
-  // Outputs that need approval wait in the queue of this system agent. The actor publishes each when its empty handler has run.
+  // Outputs that need approval wait in the queue of this system agent. Its handler is empty, and the actor publishes an output
+  // once the handler was allowed to run for it.
   return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
 }

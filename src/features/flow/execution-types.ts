@@ -12,7 +12,10 @@ export interface ExecutionOptions {
   /** Identifies the handler: the same object for all runs of an agent. */
   readonly handler: object;
   readonly canSuspend: boolean;
-  /** Whether the message first ran under record version 3 or later. */
+  /**
+   * Whether the message first ran under version 3 or later of the record format, in which the idempotency key of a step derives
+   * from its name.
+   */
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
@@ -21,8 +24,9 @@ export interface ExecutionOptions {
 }
 
 /**
- * Converts the stored ending of an operation into the value that the handler receives. It may throw, or return a promise. Only an
- * error that was stored in the ending is passed to the handler.
+ * Converts the stored ending (result or error) of an operation into the value that the handler receives. `parts` are the results
+ * of a `callAll`. The function may throw, or return a promise. What it throws reaches the handler only if the ending itself is an
+ * error.
  */
 export type DecodeEnding = (ending: Ending, parts: readonly Json[]) => unknown;
 
@@ -38,7 +42,7 @@ export interface StartedOperation extends Operation {
   readonly decode: DecodeEnding;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
-  /** A `dormant` wait has lost a race and given its signal back. It starts again if it is awaited again. */
+  /** A `dormant` signal wait has lost a `Promise.race` and given its signal back. It starts again if it is awaited again. */
   state: 'open' | 'dormant' | 'ended';
   /** The number of results that the handler had received when it first awaited this operation. */
   awaitedAt?: number;

@@ -1,10 +1,20 @@
 /**
- * Executes one run of a handler against its step log. It matches the handler's operations (steps, sleeps, signal waits and calls)
- * with the log, settles each from its log entry, and suspends the run when the handler can only wait. Results are delivered one
- * at a time and in log order, with the microtasks drained in between, so that parallel branches start their next operations in
- * the same order in every run.
+ * Executes one run (one call) of a handler against its step log, which has the results that earlier runs stored. It matches the
+ * handler's operations (steps, sleeps, signal waits and calls) with the log, settles each from its log entry, and suspends the
+ * run when the handler can only wait. Results are delivered one at a time and in log order, with the microtasks drained in
+ * between, so that parallel branches start their next operations in the same order in every run.
  *
- * Each operation has a position `at` in the log. Compensations (`ctx.onAbort`) have positions from `COMPENSATIONS` on.
+ * Each operation has a position `at` in the log. Compensations, the undo functions of `ctx.onAbort`, have positions from
+ * `COMPENSATIONS` on. A `void` operation in the log has to start again.
+ *
+ * I/O outside steps can make parallel branches start their operations in another order than before. Three helpers deal with
+ * parallel code:
+ * - `OperationOrder` assigns positions. It marks an operation `isAfterIo` if it follows such I/O, `isUncertain` if only its name
+ * identifies it, and `isUnsteady` if its branch may be working on other values than in an earlier run.
+ * - `BranchInputs` compares the values that an operation uses with stored hashes, to detect branches that have swapped their
+ * work.
+ * - `SignalWaits` takes signals back from waits that lost a `Promise.race`. Its `graph` records promises to see what is still
+ * awaited. `unrecorded` hides this file's own promises from that graph.
  */
 import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
 import { BranchInputs, type Swap } from './branch-inputs.ts';
@@ -30,8 +40,9 @@ import { WaitPromise } from './wait-promise.ts';
 
 const AUDITED_WAITS_MAX = 8;
 /**
- * How long a stored result is held back while other parts of the handler may still be in I/O outside steps: waiting for the
- * operation of an earlier result to start, or for a second operation with the same name.
+ * How long a stored result is held back while other branches of the handler may still be in I/O outside steps. `forEarlierResult`
+ * waits for the operation of an earlier result to start. `forNamesake` waits in case a second operation with the same name
+ * starts.
  */
 const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
 
@@ -84,7 +95,10 @@ export class Execution {
   readonly #awaited = new Set<StartedOperation>();
   /** Operations that wait for their next attempt or for a budget. */
   readonly #paused = new Set<StartedOperation>();
-  /** The failed steps and calls after which the handler has started nothing. */
+  /**
+   * The failed steps and calls that the handler has received since it last started an operation. If it throws now, they are taken
+   * as the cause.
+   */
   #lastFailures: EndedEntry[] = [];
   /** Set by `replay`: the handler's operations then return only stored results, and start nothing. */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
@@ -331,7 +345,8 @@ export class Execution {
       error: asFinal(error as Error),
       failed: failed && { ...operationIdentity(failed), is: 'ended' },
     };
-    // Replace an ordinary failure that is not reported yet. Otherwise a retry would repeat a step that has already run.
+    // If the run has already ended with an ordinary error that is not reported yet, replace that error. Otherwise a retry would
+    // repeat a step that has already run.
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
     this.#stop(end);
   };
@@ -359,9 +374,10 @@ export class Execution {
   }
 
   /**
-   * Whether to delay a stored result. If its operation has not started yet, later results wait for it, because workers that share
-   * a queue take the same items only if they get their results in the stored order. A result that only a name identifies waits in
-   * case a second operation with that name starts.
+   * Whether to delay the delivery of a stored result. There are two cases:
+   * - The result's operation has not started yet. Later results must wait for it, because parallel workers that share a queue
+   * only take the same items again if they get their results in the stored order.
+   * - Only a name identifies the operation. Its result waits in case a second operation with that name starts.
    */
   #holdsBack({ at, kind, branch }: EndedEntry, started: StartedOperation | undefined): boolean {
     const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
@@ -369,6 +385,7 @@ export class Execution {
     return this.#isStillWaiting(started === undefined ? 'forEarlierResult' : 'forNamesake');
   }
 
+  /** Starts the hold-back timer for `reason` if there is none, and returns whether it is still running. */
   #isStillWaiting(reason: keyof typeof HOLD_BACK_MS): boolean {
     const giveUp = (): void => {
       this.#holdBackTimers.set(reason, null);
@@ -385,6 +402,10 @@ export class Execution {
     this.#holdBackTimers.delete('forEarlierResult');
   }
 
+  /**
+   * Performs an operation that has no stored result. A signal wait first takes back matching signals from waits that lost a race,
+   * which can require the handler to run again from the top (`restarts`).
+   */
   #begin(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
@@ -419,8 +440,8 @@ export class Execution {
   }
 
   /**
-   * Fails the run if parallel branches have swapped their inputs. This is not reported as a mismatch, because a plain retry of a
-   * mismatched dead letter restarts it, which would repeat the finished steps.
+   * Fails the run if parallel branches have swapped their inputs. `isMismatch` is not set, because retrying a dead letter with
+   * that flag restarts it from the top, which would repeat the finished steps.
    */
   #failIfSwapped(started: StartedOperation, swap: Swap | null): void {
     if (swap === null) return;
@@ -441,6 +462,9 @@ export class Execution {
     this.#scheduleTick();
   }
 
+  /**
+   * Call when the handler returns. Fails the run, and returns false, if the log has an operation that the handler did not start.
+   */
   #checkAllStarted(): boolean {
     for (let at = this.#order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
@@ -486,6 +510,9 @@ export class Execution {
     this.#scheduleTick();
   }
 
+  /**
+   * Call after any change of state. If the run has ended and nothing is pending, this resolves the promise of `run` or `resume`.
+   */
   #changed(): void {
     const [end, finish] = [this.#end, this.#finish];
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
@@ -525,6 +552,10 @@ export class Execution {
     unrecorded(() => this.#link.defer(this.#tick));
   }
 
+  /**
+   * Runs after the microtasks have drained. It delivers the next result if there is one. Otherwise it starts the operations that
+   * can now continue, and suspends the run if the handler only waits.
+   */
   readonly #tick = (): void => {
     this.#isTickPending = false;
     const supersededWait = this.#end === null ? this.#signals.endTrial() : null;
@@ -550,6 +581,7 @@ export class Execution {
     this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
   };
 
+  /** Ends a `replay` once the handler has received all stored results and waits for something new. */
   #checkReplay(): void {
     for (const at of this.log.undelivered.keys()) if (at < COMPENSATIONS) return;
     this.#replay!.onCaughtUp();
@@ -570,6 +602,10 @@ export class Execution {
     return false;
   }
 
+  /**
+   * Decodes a stored result and settles the operation's promise. A signal with invalid data is discarded, and its wait starts
+   * again.
+   */
   #deliver(started: StartedOperation, entry: EndedEntry): void {
     const settle = (how: StartedOperation['resolve'], value: unknown): void => {
       this.#isDelivering = false;
@@ -588,7 +624,8 @@ export class Execution {
     };
     const fail = (error: unknown): void => {
       if (entry.error !== undefined) return settle(started.reject, error);
-      // An earlier version of the handler accepted the signal and acted on it, so the wait cannot start again.
+      // The log continues after this wait, so an earlier version of the handler accepted the signal and acted on it. The wait
+      // cannot start again.
       if (error instanceof InvalidSignal && this.isBehindLog) return settle(started.reject, asFinal(error.cause as Error));
       this.#isDelivering = false;
       if (!(error instanceof InvalidSignal)) return this.fail(error, started);

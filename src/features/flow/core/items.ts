@@ -35,7 +35,7 @@ export interface Caller {
   readonly at: number;
   /** For a `callAll`: the index of this callee in its list. */
   readonly index?: number;
-  /** The name of the operation, if that is not the called contract. */
+  /** The name of the caller's operation, if it differs from the type of the called contract. */
   readonly name?: string;
 }
 
@@ -67,7 +67,7 @@ export class ItemRecord {
   agent = '';
   type = '';
   correlation = '' as Id;
-  /** The order of arrival among all items. */
+  /** The item's position in the order of arrival of all items. `at` is its arrival time. */
   order = 0;
   at: Millis = 0;
   /** The message's ordering key, as canonical JSON. */
@@ -81,20 +81,25 @@ export class ItemRecord {
   unlisted: number | undefined = undefined;
   /** The canary version of the last attempt. */
   edition: string | undefined = undefined;
-  /** The number of failed attempts that no longer count: those before the last progress, and those of another version. */
+  /**
+   * The number of failed attempts that no longer count against `maxAttempts`: attempts before the last successful operation, and
+   * attempts of another version of the agent.
+   */
   before: number | undefined = undefined;
   /** Set when the canary has failed permanently, so that the stable version takes over. */
   returned: true | undefined = undefined;
+  /** The number of runs that have started. */
   run: number | undefined = undefined;
   /** The length of the step log. */
   log: number | undefined = undefined;
-  /** The handler's `now`, if it is not `from`. */
+  /** The time that the handler sees as `now`, if it differs from `from`. */
   now: Millis | undefined = undefined;
   /**
    * `suspended` lasts until a wait ends, and `approval` until an operator decides. `resumed` means that the next run continues
    * the attempt.
    */
   wait: 'suspended' | 'approval' | 'resumed' | undefined = undefined;
+  /** The number of `ctx.spend` calls outside steps that this attempt has reported, so that a replay does not count them again. */
   spends: number | undefined = undefined;
   /** What its runs have spent, for the ledger. */
   usage: { readonly tokens: number; readonly usd: number } | undefined = undefined;
@@ -103,9 +108,11 @@ export class ItemRecord {
   /** The id under which its result is stored. */
   resultId: Id | undefined = undefined;
   caller: Caller | undefined = undefined;
-  /** Set for a callee of a `callAll` that is not queued yet, because of the call's concurrency limit. */
+  /**
+   * Set for a callee (an item that was called) of a `callAll` that is not queued yet, because of the call's concurrency limit.
+   */
   deferred: true | undefined = undefined;
-  /** Set while a cancelled item is still stopping or compensating. */
+  /** Set while a cancelled item is still stopping, or is running its compensations (the undo functions of `ctx.onAbort`). */
   cancelled: true | undefined = undefined;
   crashes: Crashes | undefined = undefined;
   /** Why the item becomes a dead letter, which happens as soon as its message has been read from disk. */
@@ -121,8 +128,8 @@ export class ItemRecord {
   /** The packed trace context of its latest run, once that run has reported one. */
   trace: string | undefined = undefined;
   /**
-   * Set if it first ran under record version 3 or later. Its steps are then retried within one operation, and their idempotency
-   * keys depend on their names instead of their positions.
+   * Set if the item first ran under version 3 or later of the flow's record format. A step then keeps one position in the log
+   * across its retries, and its idempotency key depends on its name instead of its position.
    */
   named: true | undefined = undefined;
   /** For an input with an idempotency key: `<digest of the key> <checksum of the data>`. */
@@ -137,11 +144,14 @@ export class ItemRecord {
   declare repeat?: string | undefined;
   /** Set for a retried dead letter whose step log did not match its handler. It restarts from the top if it still does not. */
   declare restartsOnMismatch?: true | undefined;
-  /** The key of its caller, if that is in another partition or no longer waits for it. The caller may make the call again. */
+  /**
+   * The key of the calling item, if the caller is in another partition or no longer waits for this item. The caller may make the
+   * call again.
+   */
   declare owner?: string | undefined;
   /**
-   * Set if some of its callees have failed or were cancelled, and are retained for a repeated call. Lists the other partitions
-   * that have any.
+   * Set if some of this item's callees have failed or were cancelled, and their progress is kept in case it repeats the call. The
+   * list has the other partitions that keep such callees.
    */
   declare leftIn?: readonly number[] | undefined;
   /** Set once its runs only replay the handler to find and run its compensations. */
@@ -154,18 +164,18 @@ export class ItemRecord {
   declare priority?: number | undefined;
   declare user?: string | undefined;
   /**
-   * Set while it waits outside the queue until `from`. `date` is that time on the wall clock. `since` is the start of the burst,
-   * if the item is debounced.
+   * Set while the item waits outside the queue until `from`. `date` is that time on the wall clock. If the item is debounced,
+   * `since` is when its burst of messages began.
    */
   declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
-  /** For a callee: the agent whose placement applies to it, if that is not its own agent. */
+  /** For a callee that must run on the same nodes as another agent: the name of that agent. */
   declare placedWith?: string | undefined;
-  /** The hash of its key under its agent's `perKey` limits. */
+  /** The hash of the key, such as a customer, under which the agent's `perKey` limits count this item. */
   declare limitKey?: string | undefined;
+  /** Whether the item has requested or received the permit that it needs to run under `perKey` limits (see `key-limits.ts`). */
   declare permit?: 'asked' | 'granted' | undefined;
   /**
-   * Under a `perKey` budget: what its permit still lets it spend (`allowance`), and what a step needs that did not fit
-   * (`wanted`).
+   * Under a `perKey` budget: `allowance` is what the item may still spend, and `wanted` is the amount of a step that exceeded it.
    */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;
@@ -177,7 +187,7 @@ export class Item {
   readonly record: ItemRecord;
   /** The message, or null while it is only on disk. */
   message: FlowMessage | null = null;
-  /** The length of the step log when an operation last ended, or its pause did. */
+  /** The length of the step log at the last entry that lets the handler continue: the end of an operation or of a pause. */
   endedAt = 0;
   /** The lists that the current run has sent in parts, such as the arguments of a `callAll`, by operation position. */
   staged: Map<number, Json[]> | null = null;
@@ -236,7 +246,10 @@ export class Items {
     return this.#agents.flatMap((agent) => this.#byKey.get(`${agent}/${id}`) ?? []);
   }
 
-  /** The items of a message, or of everything that it caused if it is an input. The oldest come first. */
+  /**
+   * If `id` is an input of the flow: the open items of all messages that it caused. Otherwise the items of the message `id`. The
+   * oldest come first.
+   */
   causedBy(id: string): Iterable<Item> {
     const found = this.#byCorrelation.get(id as Id);
     return found === undefined ? this.forMessage(id) : found instanceof Item ? [found] : found;

@@ -26,8 +26,9 @@ export function renewsAt({ at }: KeyAccount, { perMs }: Budget): Millis {
 }
 
 /**
- * The allowance for one run: what is neither `used` nor `held` by other runs, divided by the free `slots`, but at least `wanted`.
- * Returns null if too little is left.
+ * Computes the allowance for one run. It takes the budget, subtracts what is spent (`used`) and the allowances of other runs
+ * (`held`), and divides the rest by the number of runs that could still start (`slots`). The result is at least `wanted`, or null
+ * if less than that is left.
  */
 export function computeAllowance(
   budget: Budget,

@@ -1,9 +1,10 @@
 /**
  * Enforces an agent's `perKey` limits: the concurrency, rate and budget for each value of a key, such as a customer. Each run of
  * an item (a message at an agent) needs a permit, which the partition that owns the key grants. An item in another partition
- * requests it with a transfer, so the limits are exact in a cluster without rerouting messages.
+ * requests the permit with a transfer (a message between partitions), so the limits are exact without rerouting messages.
  *
- * A group is the state of one key of one agent. An allowance is the part of the key's budget that comes with a permit.
+ * An item sends `ask`, receives `grant`, reports `start` and `spend`, and ends with `release`. A group is the state of one key of
+ * one agent. An allowance is the part of the key's budget that comes with a permit.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -19,7 +20,7 @@ import type { PermitTransfer } from './streams.ts';
 
 /** Has a `Permit` under the key of each item that has requested one. */
 export const PERMIT_TABLE = 'permit';
-/** By group: the theoretical arrival time of the generic cell rate algorithm, while that is in the future. */
+/** Stores each group's `Group.arrivalAt`, while that time is in the future. */
 export const KEY_RATE_TABLE = 'key-rate';
 export const KEY_TABLES: ReadonlySet<string> = new Set([PERMIT_TABLE, KEY_RATE_TABLE, KEY_BUDGET_TABLE]);
 export const KEY_TIMER = '#key ';
@@ -35,6 +36,7 @@ interface Permit {
   /** Whether the run starts a new attempt, which counts against the rate limit once it has started. */
   needsRate: boolean;
   isGranted: boolean;
+  /** The smallest allowance that the run needs, set after one of its steps did not fit into an earlier allowance. */
   readonly wanted?: Amount;
   /** What the run may still spend. */
   allowance?: Amount;
@@ -46,6 +48,10 @@ interface Group {
   readonly granted: Set<Permit>;
   /** The number of granted permits that have not been counted against the rate limit yet. */
   unstarted: number;
+  /**
+   * The state of the rate limit: the theoretical arrival time of the generic cell rate algorithm. Each start moves it one
+   * interval later.
+   */
   arrivalAt: Millis;
   account: KeyAccount | null;
 }
@@ -82,7 +88,10 @@ export class KeyLimits {
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
   }
 
-  /** Whether the item may start. If not, it leaves its queue until its permit is granted, and does not hold up other keys. */
+  /**
+   * Requests a permit if the item needs one, and returns whether the item may start. If not, the item leaves its queue until the
+   * permit is granted, so that it does not hold up other keys.
+   */
   acquire(item: Item, now: Millis, out: Effects): boolean {
     const { record } = item;
     if (record.limitKey === undefined || record.permit === 'granted') return true;
@@ -110,7 +119,10 @@ export class KeyLimits {
     if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#sendToKeyOwner(item, { do: 'start' }, now, out);
   }
 
-  /** Whether the operation `at` of a running item fits into its allowance. If so, `reserve` is reserved. */
+  /**
+   * Whether the operation at position `at` of a running item fits into the item's allowance. If so, the amount `reserve` is set
+   * aside for it.
+   */
   admit(item: Item, at: number, reserve: Spend | undefined): boolean {
     const { record } = item;
     if (record.allowance === undefined) return true;
@@ -168,7 +180,8 @@ export class KeyLimits {
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
-        // Permits that have not started count in full, or they would all start together when the agent has free slots again.
+        // Count granted permits that have not started as if they had. Otherwise they would all start together when the agent has
+        // free slots again. `spare` is what then remains of the burst, and `from` is the earliest time for the next start.
         const spare = burstSize(rateLimit) - 1 - group.unstarted;
         const from = group.arrivalAt - (spare * rateLimit.perMs) / rateLimit.max;
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
@@ -216,7 +229,10 @@ export class KeyLimits {
     else partition!.streams.send(to!, transfer, out);
   }
 
-  /** Clears the spending of an earlier window, or of a budget that no longer exists. Returns when to do so next. */
+  /**
+   * Resets the group's spending if its budget window has ended, or the budget no longer exists. Returns the time of the next
+   * reset.
+   */
   #renew(name: string, now: Millis, out: Effects): Millis {
     const [group, budget] = [this.#getOrCreateGroup(name), this.#limitsForGroup(name)?.budget];
     if (group.account === null) return Infinity;

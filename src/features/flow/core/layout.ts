@@ -1,6 +1,7 @@
 /**
  * Decides which partition of a clustered fleet handles which message. This also decides where state is stored, so the hashing is
- * part of the stored format. An agent with a placement runs only in the partitions of nodes that have its labels.
+ * part of the stored format. An agent's placement is a set of node labels, such as a region. An agent with a placement runs only
+ * in the partitions of nodes that have those labels.
  */
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -46,8 +47,8 @@ export function owningPartition(layout: Layout, agent: Receiver, orderingKey: st
 }
 
 /**
- * For the broker, the system agent that hands requests to shards: the agent whose placement applies to this request, so that the
- * request stays in its region. Returns undefined for other agents.
+ * Returns the name of the agent whose placement a request for a shard must follow, so that the request stays in its region. Only
+ * the broker, the system agent that hands requests to shards, has `regions`. For any other agent the result is undefined.
  */
 export function placementAgent({ regions }: FlowAgent, type: string, data: Json): string | undefined {
   const known = regions?.[type];

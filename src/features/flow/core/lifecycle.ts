@@ -35,8 +35,8 @@ export interface Route {
 }
 
 /**
- * `lines` are the agents' queues, by name. An item's lane is its ordering key: the items of one lane run one after the other.
- * `Workload` documents the methods.
+ * The parts and operations of a flow actor that its helper classes use. `workload.ts` documents the methods. `lines` are the
+ * agents' queues, by agent name. An item's lane is its ordering key: the items of one lane run one after the other.
  */
 export interface Lifecycle {
   readonly contracts: ReadonlyMap<string, Contract>;
@@ -49,11 +49,13 @@ export interface Lifecycle {
   readonly counters: Counters;
   readonly series: Series;
   readonly partition: Partition | undefined;
+  /** Stops items. An `owner` is the key of an item that has called other items. See `cancellation.ts`. */
   readonly cancellation: {
     disown(owner: string): void;
     markCancelled(item: Item): void;
     cancel(items: Item[], context: Context, out: ColdEffects): number;
   };
+  /** Keeps the progress of failed items, so that a retry can continue them. See `recovery.ts`. */
   readonly recovery: {
     readonly retained: RetainedItems;
     retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void;

@@ -8,9 +8,11 @@ import type { MessageWait } from './waits.ts';
 export interface OpenPart {
   readonly agent: string;
   readonly type: string;
+  /** Whether the agent can be called with this contract, and so returns a result for it. */
   readonly isOffered: boolean;
   readonly state: 'delayed' | 'queued' | 'running' | 'waiting';
   readonly waitsFor: readonly MessageWait[];
+  /** The chosen id, attributes and stream position that callers can see. */
   readonly view?: View | undefined;
   /** The partition that handles it, if that is another one. */
   readonly remote?: number | undefined;
@@ -35,6 +37,10 @@ export function openParts(work: Lifecycle, id: string): OpenPart[] {
   });
 }
 
+/**
+ * Lists everything that an item (a message at one agent) waits for. Subtracting `clockOffset` converts host time to wall-clock
+ * time.
+ */
 function describeWaits({ waits, calls }: Lifecycle, item: Item): MessageWait[] {
   const { delayed, from, permit, wait, running } = item.record;
   const unnamedWait = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({ kind, name: '', until });

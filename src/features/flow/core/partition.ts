@@ -21,9 +21,11 @@ export interface PartitionOptions {
   readonly limits: SharedLimits;
   readonly budgets?: SharedBudgets | undefined;
   /**
-   * How the process that last held this partition ended. `survived`: it only lost or released the partition. `isolating`: it died
-   * while running, in isolation, a message of this partition that was suspected of crashing it, so that message is to blame.
-   * `died`: it died at any other time.
+   * How the process that last held this partition ended:
+   * - `survived`: it did not die, and only lost or released the partition.
+   * - `isolating`: it died while it ran only one message of this partition, which was already suspected of crashing it. That
+   * message is to blame.
+   * - `died`: it died at any other time.
    */
   readonly previousHolder: 'survived' | 'died' | 'isolating';
 }
@@ -32,6 +34,7 @@ export class Partition {
   readonly number: number;
   readonly layout: Layout;
   readonly streams: Streams;
+  /** Tracks which partitions have work for each input, so that signals and cancellations reach them. */
   readonly spans: Spans;
   readonly #address: string;
 
@@ -55,8 +58,8 @@ export class Partition {
     out: Effects,
   ): void {
     const { type, correlation, source } = message;
-    // Policies name a sender by the address of the evaluating partition. Replace this partition's address with `.`, which the
-    // destination expands.
+    // Policies refer to a sender by an address that starts with the address of the partition that evaluates them. So replace this
+    // partition's address with `.`, which the destination replaces with its own address.
     const relative = source.startsWith(this.#address) ? `.${source.slice(this.#address.length)}` : source;
     const root = this.spans.sent(correlation, to);
     this.streams.send(

@@ -26,15 +26,15 @@ export interface FlowAgent {
   readonly says: readonly Contract[];
   /** The contracts that it can be called with. */
   readonly offers?: readonly Contract[];
-  /** The contracts of an acting agent, which receives no messages. */
+  /** The contracts of the actions that the agent performs as a member of a mesh. Such an agent needs no inputs. */
   readonly actions?: readonly Contract[];
   readonly rateLimit?: RateLimit;
   readonly perKey?: KeyLimit;
   readonly debounce?: Debounce;
   readonly budget?: Budget;
   /**
-   * A budget does not pause this agent. Only its steps that reserve wait, and they get what is left if that is less than they ask
-   * for.
+   * Set if an exhausted budget does not pause the whole agent. Only steps that reserve an amount wait for the budget. If less is
+   * left than a step asks for, the step gets the remainder.
    */
   readonly isMetered?: true;
   /** The agent is a shard: the contracts that it offers reach it only through `BROKER_AGENT`, or when it is addressed by name. */
@@ -42,8 +42,8 @@ export interface FlowAgent {
   /** How `skein shards` describes this shard. */
   readonly profile?: { readonly kind: string; readonly scope: Readonly<Record<string, string>> };
   /**
-   * Only for `BROKER_AGENT`. By contract type: the regions in which its requests must stay, each with an agent that is placed
-   * there.
+   * Only for `BROKER_AGENT`. For each contract type: the regions that its requests can be bound to. Each region comes with the
+   * name of an agent whose placement is in that region.
    */
   readonly regions?: Readonly<Record<string, readonly (readonly [region: string, agent: string])[]>>;
   /** The most that one message may spend and reserve, in US dollars. */
@@ -58,11 +58,12 @@ export interface FlowAgent {
   /** `once` means at most once: an attempt that may have had an effect is not retried, and its message becomes a dead letter. */
   readonly kind: 'idempotent' | 'once';
   readonly atOnce: number;
+  /** The capacity of its queue. */
   readonly waitingMax: number;
   readonly timeoutMs: number;
   readonly retry: RetryPolicy;
   readonly breaker?: BreakerOptions | false;
-  /** Set if the source of its handler mentions `onAbort`. */
+  /** Set if the source of its handler mentions `onAbort`, so that a cancelled message may have work to undo. */
   readonly compensates?: true;
   /** The halt scopes that stop it, besides `agent/<name>`. */
   readonly scopes: readonly string[];
@@ -81,8 +82,8 @@ export interface KeyLimit<K extends string = string> {
   /** How often an attempt starts for one key. Default: no limit. */
   readonly rateLimit?: RateLimit;
   /**
-   * What the agent may spend for one key. Once that is used, the key's messages and steps wait, and other keys continue. With it,
-   * `concurrency` is 1 by default. Default: no limit.
+   * What the agent may spend for one key. Once that is used, the key's messages and steps wait, and other keys continue. Setting
+   * a budget changes the default of `concurrency` to 1. Default: no limit.
    */
   readonly budget?: Budget;
 }
@@ -110,7 +111,7 @@ export interface CanaryPlan {
    * The version id. It changes with the handler's source, and a version that was rolled back is only tried again under a new id.
    */
   readonly edition: string;
-  /** The percentage of the messages that it starts with. */
+  /** The percentage of the agent's messages that the canary receives at first. */
   readonly share: number;
   /** The most additional failures, per million messages, that one increase of the share may cause. */
   readonly costMax: number;
@@ -147,13 +148,16 @@ export function receivedTypes({ takes, offers = [], isShard }: FlowAgent): Reado
   return types;
 }
 
-/** Why a contract with these offerers cannot be sent or called, or null. */
+/**
+ * Returns an error message if several agents (`offerers`) offer the contract `type`, so that a call would have no single result.
+ * Otherwise returns null. Shards may share a contract, because the broker chooses one of them.
+ */
 export function findAmbiguity(type: string, offerers: readonly string[] = []): string | null {
   if (offerers.length < 2 || offerers[0] === BROKER_AGENT) return null;
   return `${type} is offered by both ${offerers[0]} and ${offerers[1]}: a call needs one result, so ask them with mesh.gather of a fleet`;
 }
 
-/** An input whose subject is this and the name of an agent goes to that agent alone. */
+/** An input whose envelope has the subject `to:<agent>` goes to that agent alone. */
 export const ADDRESSED_PREFIX = 'to:';
 
 /** Validates the agents and their wiring. Returns a message for each problem. */
@@ -205,8 +209,8 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
 }
 
 /**
- * For each agent, the agents that receive what it emits. The `cyclic` ones can send messages back to it, so backpressure from
- * them could deadlock, and their exchange could go on forever. The others are `downstream`.
+ * For each agent: its consumers, the agents that receive what it emits. A `cyclic` consumer can send messages back to the agent,
+ * so backpressure from that consumer could deadlock, and the exchange could go on forever. All other consumers are `downstream`.
  */
 export function consumersByAgent(
   agents: readonly FlowAgent[],

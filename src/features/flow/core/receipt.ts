@@ -17,7 +17,9 @@ export function receiptAnswer(receipt: string): string {
   return receipt.split(' ', 1)[0]!;
 }
 
-/** Whether the receipt was issued for a different type or data. False for a receipt without a checksum. */
+/**
+ * Whether the receipt was issued for a request with a different type or different data. False for a receipt without a checksum.
+ */
 export function isReceiptForOther(receipt: string, type: string, data: Json): boolean {
   return receipt.includes(' ') && receipt !== makeReceipt(receiptAnswer(receipt), type, data);
 }

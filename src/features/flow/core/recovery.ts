@@ -1,9 +1,11 @@
 /**
  * Turns the failed items of a flow actor into dead letters, and continues an item from its stored steps when its dead letter is
- * retried or its caller repeats the call. `retained.ts` stores what is needed for that.
+ * retried or its caller repeats the call. The progress that this needs is *retained* after the item has ended (see
+ * `retained.ts`).
  *
- * An item is one message at one agent. The owner of an item is the item that called it, and `letter` is the id of a dead letter.
- * The broker is the system agent that hands a request to one of several shards.
+ * An item is one message at one agent. When a handler calls another agent, the new item is the callee, and the key of the calling
+ * item is its `owner`. `origin` is the caller's partition, if that is another one. `letter` is the id of a dead letter. The
+ * broker is the system agent that hands a request to one of several shards.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
@@ -22,7 +24,10 @@ import { pickUser, userSession } from './users.ts';
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
   readonly #work: Lifecycle;
-  /** The callers that will not repeat any call, each with the other partitions that have its callees. `flush` processes them. */
+  /**
+   * The callers that will not repeat any call, each with the other partitions that retain its callees. `flush` deletes what is
+   * retained for them.
+   */
   readonly #released: (readonly [owner: string, partitions: readonly number[]])[] = [];
 
   constructor(work: Lifecycle) {
@@ -41,8 +46,9 @@ export class Recovery {
       work.items.save(item);
       return work.readMessage(item, out);
     }
-    // A request that is handed back gets no dead letter, which could be retried while another shard does the same work. If no
-    // shard takes over, the broker's item becomes a dead letter, and its retry continues this item.
+    // When a shard hands a request back, the request gets no dead letter, because that could be retried while another shard does
+    // the same work. If no shard takes over, the broker's item becomes a dead letter, and a retry of that dead letter continues
+    // this item.
     const isAwaited = (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
     const isHandedBack = mayReassign && isAwaited && this.callerKey(item)?.startsWith(`${BROKER_AGENT}/`) === true;
     const letter = isHandedBack ? undefined : this.storeDeadLetter(record.agent, message, refusal, item, context, out);
@@ -139,8 +145,8 @@ export class Recovery {
   }
 
   /**
-   * Call when an item finishes. A callee whose dead letter was retried on its own keeps its result for its caller, which may be
-   * retried later.
+   * Call when an item finishes. If it is a callee whose dead letter was retried separately, its result is retained, because its
+   * caller may be retried later and ask for it.
    */
   finished(item: Item, ending: Ending, out: ColdEffects): void {
     if (item.record.remote === undefined && this.retained.get(item.key) !== undefined) this.retain(item, { ending }, out);
@@ -177,7 +183,10 @@ export class Recovery {
     this.retained.put(key, rest.owner === undefined ? null : rest, out);
   }
 
-  /** Restores what is retained for a callee that is about to be queued here. Returns its result if it has already finished. */
+  /**
+   * Restores the retained progress of a callee that is about to be queued in this partition, and removes its dead letter. Returns
+   * the callee's result if it has already finished.
+   */
   adopt(callee: Item, context: Context, out: ColdEffects): Ending | undefined {
     const retained = this.retained.get(callee.key);
     if (retained === undefined) return undefined;
@@ -224,7 +233,8 @@ export class Recovery {
       for (const to of partitions) this.#work.partition!.streams.send(to, { is: 'release-callees', owner }, out);
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
-        // The request has ended without this shard, so retrying its dead letter would do the work twice.
+        // If the owner is the broker, its request has ended without this shard. Retrying the shard's dead letter would do the
+        // work twice, so the dead letter is removed.
         const isReplaced = rest.letter !== undefined && owner.startsWith(`${BROKER_AGENT}/`);
         if (isReplaced) out.settleLetter?.(`own/${rest.letter}`);
         if (rest.letter === undefined || isReplaced) this.discard(key, now, out);
@@ -243,6 +253,11 @@ export class Recovery {
     this.retained.put(key, null, out);
   }
 
+  /**
+   * Copies the retained progress into a new item, and marks in its step log where it continues. `from` is as in `retry`. `salt`
+   * gives the steps that run again new idempotency keys. An item that was running its compensations (`ctx.onAbort`) continues
+   * with those.
+   */
   #continue(item: Item, from: string | undefined, salt: Id, out: ColdEffects): void {
     const { items, cancellation } = this.#work;
     const { record } = item;
@@ -266,6 +281,10 @@ export function handlerFailure(agent: string, type: string, { reason, detail }: 
   return { kind: 'failed', reason, message: `${agent} failed on ${type}: ${detail}` };
 }
 
+/**
+ * The details that a dead letter stores about the error, and about where a retry would resume. `isMismatch` means that the
+ * handler no longer matches its step log.
+ */
 function diagnose({ id, record }: Item): Diagnosis {
   const { error, step, isMismatch } = record.failure ?? {};
   const resume = {

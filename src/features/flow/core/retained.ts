@@ -1,7 +1,7 @@
 /**
- * What a flow actor retains of items (messages at an agent) that ended unfinished, so that they can continue. A dead letter is
- * retained until it is retried or dropped, and a callee for as long as its caller may repeat the call. The step log stays in its
- * own table.
+ * What a flow actor retains of items (messages at an agent) that failed or were cancelled, so that they can continue later. The
+ * progress of a dead letter is retained until it is retried or dropped. The progress of a callee (an item that another handler
+ * called) is retained for as long as its caller may repeat the call. The step log stays in its own table.
  */
 import type { Id, Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -38,10 +38,11 @@ export interface Retained {
   readonly progress?: Partial<Pick<ItemRecord, (typeof PROGRESS)[number]>>;
   /** The fields of its message that the dead letter does not have. */
   readonly message?: Pick<FlowMessage, 'causation' | 'user'>;
+  /** Set if the item failed because its handler no longer matched its step log. */
   readonly isMismatch?: true;
   /**
-   * The result of a callee that finished while its caller was not waiting. A record with neither this nor `progress` belongs to
-   * an item that is open again.
+   * The result of a callee that finished while its caller was not waiting. If a record has neither `ending` nor `progress`, its
+   * item has been queued again.
    */
   readonly ending?: Ending;
 }
@@ -52,7 +53,10 @@ export function pickProgress(record: ItemRecord): NonNullable<Retained['progress
 
 export class RetainedItems {
   readonly #byKey = new Map<string, Retained>();
-  /** Item keys by `letter <dead letter id>`, `owner <caller key>`, and `id <id under which a dead letter receives signals>`. */
+  /**
+   * A secondary index of item keys. Its keys are `letter <dead letter id>`, `owner <caller key>` and, for dead letters,
+   * `id <message id or id of the input that caused it>`.
+   */
   readonly #index = new Map<string, Set<string>>();
 
   load(key: string, value: Json): void {
@@ -71,7 +75,7 @@ export class RetainedItems {
     return this.#keys(`owner ${owner}`);
   }
 
-  /** Whether this message, or one that this input has caused, is a dead letter. */
+  /** Whether the message `id` is a dead letter or, if `id` is an input, whether a message that it caused is one. */
   hasDeadLetterFor(id: string): boolean {
     return this.#index.size > 0 && this.#index.has(`id ${id}`);
   }

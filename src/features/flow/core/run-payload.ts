@@ -1,6 +1,9 @@
 /**
- * The types that a flow actor and a handler's activity exchange for one run of the handler: the message, the activity's payload,
- * and its possible outcomes.
+ * The types that a flow actor and a handler's activity exchange for one run (one call) of the handler: the message, the
+ * activity's payload, and its possible outcomes.
+ *
+ * The step log holds the stored results of a message's steps and waits. A state is stored in parts: a snapshot followed by
+ * patches. A "run without a host" is a direct call of the handler, such as in a test or a replay.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
@@ -24,7 +27,7 @@ export interface FlowMessage extends TraceContext {
   readonly correlation: Id;
   /** The id of the message whose handler emitted or called this one. */
   readonly causation: Id | null;
-  /** For a gated message: the policy decisions that let it pass. */
+  /** For a message whose contract has `risk: 'gated'`, and so must pass the policy gate: the decisions that let it pass. */
   readonly approvals: readonly string[];
   /** Its end user: from the `user` field of its contract, or else from the message that caused it. A very long id is shortened. */
   readonly user?: string;
@@ -46,9 +49,13 @@ export interface AgentPayload {
   readonly hasSteps?: true;
   /** The owner (`<agent>/<ordering key>`) of the state to read. Absent if there is no state. */
   readonly stateOf?: string;
-  /** Where to read the state if `stateOf` has none. */
+  /** The owner under which an older release stored this state. It is read if `stateOf` has no state. */
   readonly formerStateOf?: string;
-  /** This field and the next four are copied from `ItemRecord`, which documents them. */
+  /**
+   * This field and the next four are copied from `ItemRecord` in `items.ts`. `named`: the idempotency keys of steps derive from
+   * their names. `restart` and `repeat`: salts that change those keys after a retry. `compensating`: the run only undoes finished
+   * steps.
+   */
   readonly named?: true;
   readonly restart?: string;
   readonly repeat?: string;
@@ -59,8 +66,8 @@ export interface AgentPayload {
   /** Set if the handler's return value is to be kept. */
   readonly hasResult?: true;
   /**
-   * In a cluster: set if this message may have crashed the process, so that no such message of another partition may run beside
-   * it.
+   * In a cluster: set if this message is suspected of having crashed the process. Suspects of different partitions must not run
+   * at the same time.
    */
   readonly isSuspect?: true;
   readonly approval?: ApprovalState;
@@ -84,8 +91,8 @@ export interface Emitted {
 export interface Completed {
   readonly said: readonly Emitted[];
   /**
-   * Emitted messages that precede those in `said`, and were sent to the actor in advance because of their size. A replay compares
-   * their digest.
+   * The count and digest of emitted messages that were sent to the actor in advance because of their size. They precede those in
+   * `said`. A replay compares the digest.
    */
   readonly staged?: { readonly count: number; readonly digest: string };
   readonly state?: StateChange;
@@ -96,7 +103,7 @@ export interface Completed {
   /** The new state of a run without a host. See `AgentPayload.memory`. */
   readonly memory?: Json;
   readonly result?: Json;
-  /** For the ledger: the names of the steps, and the results of those that asked for it. */
+  /** For the ledger: the names of the steps, and the results of the steps that asked to have their result recorded. */
   readonly steps?: readonly string[];
   readonly results?: readonly { readonly step: string; readonly value: Json }[];
 }

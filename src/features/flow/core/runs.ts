@@ -3,8 +3,14 @@
  * to its item. An item is one message at one agent, and a run is one activity that calls the handler for it. An attempt spans
  * several runs if the handler is suspended in between.
  *
- * `lines` are the agents' queues. A suspect is an item that was running when the process crashed (see `suspects.ts`). A gather is
- * a handler's request to many agents, which runs as a call of `MESH_AGENT`.
+ * - `lines` are the agents' queues, and an item's lane is its ordering key. `queue.end` frees an item's concurrency slot and
+ * tells the agent's circuit breaker how the run went: `worked`, `failed`, `halted`, or `unclear` if it says nothing about the
+ * agent's health.
+ * - A suspect is an item that was running when the process crashed (see `suspects.ts`).
+ * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from the caller's budget.
+ * - Under `perKey` limits a run needs a permit, which comes with an allowance to spend (see `key-limits.ts`).
+ * - A compensation is an undo function from `ctx.onAbort`, which runs when an item is cancelled.
+ * - A gated message is one whose contract has `risk: 'gated'`. It must pass the host's policy gate before it is routed.
  */
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import {
@@ -64,17 +70,26 @@ export class Runs {
   readonly breakers: Map<string, BreakerStatus> = new Map();
   /** Set when the flow is closing, so that no more handlers start. */
   isStopped = false;
-  /** Counts the gated messages that were emitted. Each is in no queue until the host's next turn. */
+  /**
+   * Counts the gated messages that were emitted. Until the host's next turn such a message is in no queue, although it is
+   * unfinished work.
+   */
   gatedSent = 0;
   readonly #work: Workload;
   /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
   readonly #inherited = new Set<Item>();
   /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
   #lastEnd: 'closed' | 'crashed' | 'alone' = 'closed';
-  /** Running at-most-once handlers that have made a call. They keep their slot, so backpressure could starve their callees. */
+  /**
+   * Running at-most-once handlers that have made a call. They cannot be suspended, so backpressure is switched off while any
+   * exists: it could keep the agents that they wait for from starting.
+   */
   readonly #blocking = new Set<Item>();
 
-  /** Items whose last run was blocked by a halt. They are tried again while it lasts, but only the first time causes an event. */
+  /**
+   * Items whose last run was blocked by a halt. They are tried again while the halt lasts, but only the first refusal causes a
+   * `paused` event.
+   */
   readonly #paused = new WeakSet<Item>();
 
   constructor(work: Workload) {
@@ -91,6 +106,7 @@ export class Runs {
     work.onReservedCallEnded = (item, at, out) => this.#release(item, at, out);
   }
 
+  /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
   inherit(running: readonly Item[], wasClosed: boolean): void {
     for (const item of running) this.#inherited.add(item);
     const holder = this.#work.options.partition?.previousHolder ?? 'isolating';
@@ -171,7 +187,7 @@ export class Runs {
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
     const caller = queue.agent.isShard === true ? work.recovery.callerKey(item) : undefined;
-    // The time is needed because a chosen id can be reused.
+    // The key includes the time of the message, because an id that the sender chose can be reused later.
     if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`;
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
@@ -199,7 +215,7 @@ export class Runs {
     out.perform(item.key, activity);
   }
 
-  /** Handles a request of a running handler. Spending counts even if the run is over. */
+  /** Handles a request of a running handler (see `StepRequest` in `steps.ts`). A `spend` counts even if the run is over. */
   report(report: Report, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
@@ -220,7 +236,7 @@ export class Runs {
       case 'trace':
         return;
       case 'note':
-        return work.items.save(item); // force a commit, because an input is journaled only with one
+        return work.items.save(item); // force a commit, because the journal only records inputs that cause a commit
       case 'store': {
         const { value, error } = report;
         this.#release(item, report.at, out);
@@ -279,6 +295,10 @@ export class Runs {
     }
   }
 
+  /**
+   * Handles the outcome of a run: applies it to the item, releases the run's reservations and permit, and reports a circuit
+   * breaker that has opened or closed.
+   */
   ended(key: string, outcome: Outcome, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const item = work.items.get(key);
@@ -327,8 +347,8 @@ export class Runs {
   }
 
   /**
-   * Whether the item keeps its per-key permit and allowance while it waits for mesh members that spend from it. It does not for a
-   * gather that asks the item's own agent, which needs that permit.
+   * Whether the item waits for mesh members that spend from its allowance, and therefore keeps its per-key permit. A gather that
+   * asks the item's own agent is excluded, because that agent needs the permit in order to answer.
    */
   #paysForMembers({ key, record: { agent, allowance } }: Item): boolean {
     const isPaid = ({ record }: Item): boolean =>
@@ -336,6 +356,7 @@ export class Runs {
     return allowance !== undefined && this.#work.calls.openCallees(key).some(isPaid);
   }
 
+  /** Completes, suspends, retries or fails an item, depending on the outcome of its run. */
   #applyOutcome(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record, key } = item;
@@ -357,7 +378,8 @@ export class Runs {
     record.trace = value?.trace ?? record.trace;
     // An at-most-once handler may have run, unless the host refused to start it.
     const mayHaveRunOnce = queue.agent.kind === 'once' && outcome.status !== 'refused';
-    // The outcome of a run that outlived a reload of the actor is only usable if it needs nothing that was kept in memory.
+    // If the actor was reloaded during the run, it has lost the messages that the run sent in advance (`staged`). The outcome is
+    // then only usable if it is a completion that contains everything itself.
     const isSelfContained = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
     if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
       if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
@@ -537,7 +559,9 @@ export class Runs {
       .downstream.some((name) => lines.get(name)!.isCongested || partition?.streams.isCongested(name) === true);
   }
 
-  /** Discards the item's steps when the stable version takes over from a canary, because its handler need not match them. */
+  /**
+   * Discards the item's steps when the stable version takes over from a canary, because the stable handler may have other steps.
+   */
   #startOver(item: Item, context: Context, out: ColdEffects): void {
     this.#work.dropOperations(item, context, out);
     this.#work.recovery.release(item);
@@ -546,6 +570,7 @@ export class Runs {
     item.record.spends = undefined;
   }
 
+  /** Handles a run that a restart or reload cut short. The item is queued again, unless it has crashed the process too often. */
   #handleInterruption(item: Item, context: Context, out: ColdEffects): void {
     const queue = this.#work.queueFor(item);
     queue.end(item.key, 'unclear', context.now);
@@ -556,6 +581,10 @@ export class Runs {
     this.#handleFailure(item, refusal, true, context, out);
   }
 
+  /**
+   * Suspends an item whose handler can only wait. If an operation has ended since the log entries that the run has `seen`, the
+   * item runs again at once.
+   */
   #handleSuspension(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
@@ -655,6 +684,10 @@ export class Runs {
     this.#measure(agent, now - at, out);
   }
 
+  /**
+   * Handles a failed attempt: schedules a retry, falls back from the canary to the stable version, or fails the item permanently.
+   * `isFinal` forbids a retry.
+   */
   #handleFailure(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now, random } = context;

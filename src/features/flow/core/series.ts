@@ -32,7 +32,10 @@ export const SERIES_RANGES: Readonly<Record<SeriesRange, { readonly intervalMs: 
 /** The entries of a `latencySketch`. */
 export type Histogram = readonly (readonly [bucket: number, count: number])[];
 
-/** An agent's totals just before its activity at `at`. */
+/**
+ * An agent's running totals at the time `at`, just before the first change in an interval. `given_up` counts the messages that
+ * failed permanently.
+ */
 export interface Sample extends Amount {
   readonly at: Millis;
   readonly done: number;
@@ -41,6 +44,7 @@ export interface Sample extends Amount {
   readonly latency: Histogram;
 }
 
+/** The time and the cumulative latencies of an agent's latest sample. */
 export interface SeriesHead extends Pick<Sample, 'at' | 'latency'> {
   /** The time of the first sample, if the agent already had counts from a release of Skein that took no samples. */
   readonly since?: Millis;

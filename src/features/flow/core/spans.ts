@@ -1,10 +1,12 @@
 /**
  * Tracks the work that one input causes across the partitions of a cluster, so that signals and cancellation reach all of it. A
- * span is one partition's record of that work. It is unrelated to tracing.
+ * span is one partition's record of that work, and `id` is always the id of the input. Spans are unrelated to tracing.
  *
  * The partitions with a span form a tree, as in Dijkstra and Scholten, "Termination detection for diffusing computations" (1980).
- * The first message that a partition receives makes the sender its parent. Every message is answered by a `release`, the first
- * one only when the partition's work has ended. The root keeps the signals, and a partition in which a handler waits requests one
+ * The sender of the first message that a partition receives becomes its parent. The partition acknowledges every later message at
+ * once with a `release`, but acknowledges the first message only when its own work has ended.
+ *
+ * The root buffers the signals that are sent to the input. A partition in which a handler waits for a signal asks the root for it
  * with a `want`.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
@@ -23,7 +25,10 @@ interface Span {
   /** By partition: the number of messages sent to it that it has not released. */
   readonly sent: Record<string, number>;
   cancelled?: true;
-  /** A partition that has a dead letter of this input. It receives the unused signals when the span ends. */
+  /**
+   * A partition that has a dead letter of this input. When the span ends, the unused signals go there, so that a retry can
+   * receive them.
+   */
   heir?: number;
 }
 
@@ -119,6 +124,7 @@ export class Spans implements RemoteWaits {
     return this.#wants.get(id)?.map(({ name }) => name) ?? [];
   }
 
+  /** At the root: forwards a signal to a partition that has asked for it. Returns false if none has. */
   pass(id: string, name: string, data: Json, out: Effects): boolean {
     const wants = this.#wants.get(id) ?? [];
     const index = wants.findIndex((one) => matchesSignal(name, one.name));
@@ -129,9 +135,7 @@ export class Spans implements RemoteWaits {
     return true;
   }
 
-  /**
-   * Keeps the span open for a moment. A gated message of the input may be passing the policy gate, and is in no queue meanwhile.
-   */
+  /** Keeps the span open for a moment. An emitted message may be passing the host's policy gate, and is in no queue meanwhile. */
   linger(id: string, now: Millis, out: Effects): void {
     if (!this.#spans.has(id)) return;
     this.#lingering.add(id);
@@ -150,8 +154,9 @@ export class Spans implements RemoteWaits {
   }
 
   /**
-   * Writes the spans that have changed, and ends those without work. Returns the id of each ended span and, at the root, its heir
-   * if that is another partition.
+   * Writes the spans that have changed, and ends those without work. Returns a pair for each ended span: its id, and the
+   * partition to send the unused signals to (`heir`). That partition is undefined unless this is the root and the heir is another
+   * partition.
    */
   flush(hasItems: (id: string) => boolean, hasDeadLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
     const ended: [Id, number | undefined][] = [];

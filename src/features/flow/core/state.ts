@@ -24,7 +24,10 @@ export type StatePart =
       /** A patch keeps this many characters from the start and from the end of the text before it. */
       readonly head?: number;
       readonly tail?: number;
-      /** It also keeps the characters from `from` up to `to`, and inserts them into `text` at `at`. */
+      /**
+       * A patch may also keep the range from `from` up to `to` of the previous text. That range is inserted into `text` at the
+       * offset `at`.
+       */
       readonly middle?: { readonly from: number; readonly to: number; readonly at: number };
     };
 
@@ -37,15 +40,18 @@ export interface StateChange {
 const LANE_CHARS_MAX = 512; // PostgreSQL indexes keys of at most 2,704 bytes
 
 /**
- * The owner of the state of an agent and a lane. A long lane is hashed. Record version 2 did not do that, and stored such a state
- * under `former`.
+ * The `owner` under which the state of an agent and a lane is stored. A long lane is hashed. Version 2 of the record format did
+ * not hash it, so `former` is the owner under which such a state may still be stored.
  */
 export function stateOwner(agent: string, lane: string): { readonly owner: string; readonly former?: string } {
   const plain = `${agent}/${lane}`;
   return lane.length <= LANE_CHARS_MAX ? { owner: plain } : { owner: `${agent}/#${sha256Hex(lane)}`, former: plain };
 }
 
-/** The common prefix of the keys of a state's parts. Canonical JSON has no line break, so one can end the owner. */
+/**
+ * The common prefix of the keys of a state's parts. A line break ends the owner unambiguously, because canonical JSON contains
+ * none.
+ */
 export function statePrefix(owner: string): string {
   return `${owner}\n`;
 }
@@ -61,7 +67,7 @@ export class States {
     this.#stateful.add(agent);
   }
 
-  /** Moves a record of the table `memory`, which record version 1 kept in memory. */
+  /** Moves a state from the table `memory`, where version 1 of the record format stored it, to `STATE_TABLE`. */
   migrate(owner: string, value: Json, out: Effects): void {
     out.put('memory', owner, null);
     this.change(owner, { index: 0, part: { value } }, 0, out);

@@ -56,11 +56,14 @@ export interface FlowStatus {
   /** Whether a queue is three quarters full, so that new inputs have to wait. */
   readonly pressed: boolean;
   readonly agents: readonly AgentStatus[];
-  /** The end-to-end latency and count, from an input to the message of the contract `slo.until` that it causes. */
+  /**
+   * The end-to-end latency and count of the whole flow: from an input until it causes a message of the contract in the flow's
+   * option `slo.until`.
+   */
   readonly whole: Pick<AgentStatus, 'p50' | 'p95' | 'done' | 'slo'>;
   /** The account of all agents together, or null if there is no budget and nothing was spent. */
   readonly budget: BudgetStatus | null;
-  /** The numbers of the outputs that are stored. */
+  /** The range of sequence numbers of the stored outputs. */
   readonly outputs: OutputRange;
 }
 
@@ -80,8 +83,8 @@ export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 
 }
 
 /**
- * Builds the outline. Beyond `Outline` it has the contract types, from which the console draws the graph, and the encrypted
- * fields.
+ * Builds the stored outline. Besides the fields of `Outline` it has each agent's limits, the contract types from which the
+ * console draws the graph, and the names of the contracts' encrypted fields and end-user fields.
  */
 export function buildOutline(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
   const types = (contracts: FlowPlan['takes']): string[] =>
@@ -113,6 +116,10 @@ export function buildOutline(title: string, { agents, takes, says }: FlowPlan, s
   return outline;
 }
 
+/**
+ * The message counts of one agent. `size` includes running and suspended messages, and `overBudget` is the number that wait for a
+ * budget.
+ */
 export interface Queue {
   readonly size: number;
   readonly running: number;
@@ -121,7 +128,10 @@ export interface Queue {
   readonly overBudget: number;
 }
 
-/** What a status is computed from. The maps are by agent. */
+/**
+ * What a status is computed from. The maps are by agent, and the key `WHOLE` stands for the whole flow. `releases` has the state
+ * of each canary.
+ */
 export interface StatusParts {
   readonly queues: ReadonlyMap<string, Queue>;
   readonly counts: ReadonlyMap<string, Counts>;

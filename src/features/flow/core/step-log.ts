@@ -17,19 +17,26 @@ export interface LoggedOperation {
   /** The label of its parallel branch (see `operation-order.ts`). Empty in sequential code. */
   readonly branch: string;
   /**
-   * A `void` operation has to start again, and need not match the handler. A `dormant` one is a wait that lost a race and gave
-   * its signal back.
+   * A `paused` operation waits for its next attempt or for a budget, and is `due` once that wait is over. A `void` operation has
+   * to start again, and the handler may now start a different one at this position. A `dormant` operation is a signal wait that
+   * lost a `Promise.race` and gave its signal back.
    */
   state: 'begun' | 'paused' | 'due' | 'ended' | 'void' | 'dormant';
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
   until?: Millis | undefined;
-  /** The hashes of the values that it used, by which swapped parallel branches are detected. */
+  /**
+   * The hashes of the values that the operation used. A replay compares them to detect parallel branches that have swapped their
+   * inputs.
+   */
   inputs?: readonly string[];
   /** The results of a `callAll`, by index. */
   parts?: Json[];
-  /** By index: the ids of the failed or cancelled callees, which continue if the call is made again. */
+  /**
+   * For a call, by index: the message ids of the callees that failed or were cancelled. These messages continue if the call is
+   * made again.
+   */
   left?: Map<number, Id>;
 }
 
@@ -38,15 +45,16 @@ export class StepLog {
   readonly operations: Map<number, LoggedOperation> = new Map();
   /** The endings that the handler has not received, by position and in log order. */
   readonly undelivered: Map<number, EndedEntry> = new Map();
+  /** The names that the handler has passed to `ctx.patched`. */
   readonly patches: Set<string> = new Set();
   /**
-   * By part of the message's stream: the number of writes that the handler made outside steps. A rewind keeps these entries, so
-   * that their chunks can be discarded.
+   * By operation position: the number of writes to the message's output stream that the handler made outside steps after that
+   * operation. A rewind (a retry from an earlier step) keeps these counts, so that the chunks can be discarded.
    */
   readonly written: Map<number, number> = new Map();
   /** The number of entries. */
   length = 0;
-  /** One more than the highest position of the handler's own operations. */
+  /** One more than the highest position of an operation, not counting compensations (`ctx.onAbort`). */
   extent = 0;
   /** Whether any operation has a numbered branch label, such as `?3`. */
   hasNumbered = false;
@@ -57,6 +65,7 @@ export class StepLog {
    * follows.
    */
   #entries: Applied[] | null = [];
+  /** The positions of the failed operations that ended the last attempt. */
   #blamed: readonly number[] = [];
 
   add(entry: StepEntry): void {
@@ -80,6 +89,7 @@ export class StepLog {
     );
   }
 
+  /** Discards the first entry of the named step and all later entries. Returns false if the log has no such step. */
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
     const firstDiscarded = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
@@ -133,11 +143,15 @@ export class StepLog {
     const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
     this.operations.set(at, logged);
     this.hasNumbered ||= isNumbered(logged);
-    if (known === undefined) this.#blamed = []; // a new operation shows that the handler has continued after those failures
+    if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
     if (at < COMPENSATIONS) this.extent = Math.max(this.extent, at + 1);
     return logged;
   }
 
+  /**
+   * Prepares the retry of a dead letter: unfinished operations, and the failed ones that ended the last attempt, have to start
+   * again.
+   */
   #resume(): void {
     for (const logged of this.operations.values()) {
       const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));

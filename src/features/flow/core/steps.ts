@@ -2,6 +2,9 @@
  * The protocol between a running handler and the flow actor. The handler sends requests (`StepRequest`), and the actor appends
  * entries (`StepEntry`) to the message's step log. A handler numbers its operations in the order in which it starts them, and the
  * log has the order in which they ended.
+ *
+ * A run is one call of the handler. A callee is the message that a `call` creates at another agent. A compensation is an undo
+ * function from `ctx.onAbort`. A timeline is the view of a message's history that is built from the journal.
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
@@ -54,7 +57,10 @@ export interface Failure {
   readonly isMismatch?: true;
 }
 
-/** How an operation or a message ended. Without either field it has no value, like a sleep or a signal that did not come. */
+/**
+ * How an operation or a message ended. Both fields are absent if there is no result, as for a sleep or a signal wait that timed
+ * out.
+ */
 export interface Ending {
   readonly value?: Json;
   readonly error?: StoredError;
@@ -79,8 +85,8 @@ export type StepEntry =
   /** A wait that had lost a `Promise.race` gave its signal back, or was withdrawn. It starts again if it is awaited again. */
   | { readonly is: 'returned'; readonly at: number }
   /**
-   * A step or call of a parallel branch is about to start after I/O outside steps. `inputs` are hashes of the values that it
-   * uses.
+   * Written before a step or call starts in a parallel branch that has done I/O outside steps, because such branches may start in
+   * another order in a replay. `inputs` are hashes of the values that the operation uses, which the replay compares.
    */
   | (Operation & { readonly is: 'announced'; readonly inputs: readonly string[] })
   /** A callee has failed or was cancelled. If the call is made again, the message `id` continues from its stored steps. */
@@ -93,8 +99,9 @@ export type StepEntry =
    */
   | { readonly is: 'resumed'; readonly from?: string }
   /**
-   * The message's stream has a part `at`: what that step wrote, and what the handler wrote after that operation had ended.
-   * `count` is the number of writes outside the step, or null once the part is discarded.
+   * The handler has written to the message's output stream. The stream is divided into parts, one per operation: the part `at`
+   * has the chunks that the step `at` wrote, and those that the handler wrote after that operation had ended. `count` is the
+   * number of writes outside the step, or null once the part is discarded.
    */
   | { readonly is: 'wrote'; readonly at: number; readonly count: number | null }
   /** The marker of `ctx.patched`. */
@@ -145,13 +152,14 @@ export interface StepNote {
 export type StepRequest =
   | StepNote
   | StreamWrite
-  /** Sent by the eraser, not by a run. */
+  /** Sent by the code that erases an end user's data, not by a run. */
   | ErasureRequest
-  /** Sends an input that does not depend on the handler's message. The operation ends with its id. */
+  /** `start` sends a new, independent input to the flow (`ctx.start`). The operation's result is the id of that input. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
   | (Operation & Ending & { readonly do: 'store'; readonly tookMs?: number })
   /**
-   * Waits for `ms`, `until` the deadline of an earlier run, or until a `date`. A signal goes to the wait with the highest `rank`.
+   * Waits for a duration (`ms`), for the deadline that an earlier run stored (`until`), or for a wall-clock time (`date`). If
+   * several waits match a signal, the one with the highest `rank` receives it.
    */
   | (Operation & {
       readonly do: 'wait';
@@ -161,8 +169,8 @@ export type StepRequest =
       readonly rank?: number;
     })
   /**
-   * Starts a call whose arguments were sent before with `stage`, as `RepeatedCall`s if it `isRepeated`. `type` is the contract,
-   * if that differs from the name.
+   * Starts a call. Its arguments were sent before in `stage` requests. If `isRepeated` is set, each argument is a `RepeatedCall`.
+   * `type` is the called contract, if that differs from the operation's `name`.
    */
   | (Operation & {
       readonly do: 'call';
@@ -186,8 +194,8 @@ export type StepRequest =
   /** Makes an operation start again. `discarded` says why the signal that ended this wait is invalid. */
   | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
   /**
-   * Gives a signal back. `lost` are the positions of other waits that are withdrawn first, so that the signal does not pass
-   * through each of them.
+   * Gives back a signal that a wait received after it had lost a race. `lost` are the positions of other waits that have lost
+   * too. They are withdrawn first, so that they do not receive the signal in turn.
    */
   | (Operation & { readonly do: 'return'; readonly value: Json; readonly isDirect: boolean; readonly lost?: readonly number[] })
   | (Operation & { readonly do: 'announce'; readonly inputs: readonly string[] })
@@ -195,8 +203,8 @@ export type StepRequest =
   | { readonly do: 'patch'; readonly name: string }
   | { readonly do: 'spend'; readonly spend: Spend; readonly at?: number; readonly outputTokens?: number }
   /**
-   * Commits the state and spending of a metered agent while it runs (see `meter.ts`). `parts` is the current number of parts of
-   * its state.
+   * Commits state and spending while the handler is still running, for agents that use a meter (see `meter.ts`). `parts` is the
+   * number of records in which the state is currently stored.
    */
   | {
       readonly do: 'checkpoint';
@@ -224,7 +232,7 @@ export interface SignalState {
  */
 export type Report = StepRequest & { readonly key: string; readonly run: number; readonly trace?: string };
 
-/** The position under which a handler stages the messages that it emits. */
+/** The value of `at` in the `stage` requests that carry a handler's emitted messages. */
 export const EMITTED = -1;
 
 /** The position of a handler's first compensation. */

@@ -1,7 +1,9 @@
 /**
- * The ordered, exactly-once channels between the partitions of a clustered fleet. A transfer is committed with the change that
- * caused it, numbered for its destination, and kept until the destination has committed it. The destination stores the last
- * number, so it applies each transfer once.
+ * The ordered, exactly-once channels between the partitions of a clustered fleet. A transfer is one unit that a partition sends
+ * to another, such as a message or a result. It is committed with the change that caused it, numbered for its destination, and
+ * kept until the destination has committed it. The destination stores the last number, so it applies each transfer once.
+ *
+ * An item is one message at one agent, and a callee is an item that another item has called.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -18,8 +20,8 @@ const BATCH_MAX = 512;
 const BATCH_CHARS_MAX = 400_000;
 
 /**
- * What is tracked for an input: when it arrived (`at`), and how many of its messages went around a cycle of agents (`looped`)
- * since a timer last fired (`since`).
+ * What is tracked for an input of the flow. `at` is its arrival time. `looped` counts its messages that went around a cycle of
+ * agents, to detect endless loops. That count restarts when a timer fires, and `since` is when it last did.
  */
 export interface TrackedInput {
   readonly at: Millis;
@@ -27,7 +29,7 @@ export interface TrackedInput {
   since: Millis;
 }
 
-/** A message for one agent. `message` is in the form of `PAYLOAD_TABLE`. */
+/** A message for one agent. `message` is encoded by `encodeMessageRecord` in `items.ts`. */
 export interface MessageTransfer {
   readonly is: 'message';
   readonly agent: string;
@@ -39,6 +41,7 @@ export interface MessageTransfer {
   readonly isAwaited?: true;
   /** For a call: the key of the calling item. */
   readonly owner?: string;
+  /** For a call: the agents and ordering keys of all handlers that wait for it, to detect deadlocks. */
   readonly callers?: readonly string[];
   readonly followed?: Readonly<TrackedInput>;
   readonly options?: InputOptions;
@@ -87,7 +90,10 @@ export interface StreamTotals {
   readonly acknowledged: readonly number[];
   /** The number of transfers received from all sources. */
   readonly received: number;
-  /** The number of messages that are on their way to an agent, and that no open item of this partition accounts for. */
+  /**
+   * The number of unacknowledged message transfers without `isAwaited`. No item in this partition waits for them, so they are
+   * counted separately as unfinished work.
+   */
   readonly inTransit: number;
 }
 
@@ -130,7 +136,7 @@ export class Streams {
     out.put(OUTBOUND_TABLE, `${to}/${number}`, transfer as unknown as Json);
   }
 
-  /** The transfers after this number that are not acknowledged. */
+  /** The next batch for the partition `to`: the unacknowledged transfers whose numbers are above `after`. */
   batch(to: number, after: number): TransferBatch {
     const first = Math.max(after, this.#acknowledged(to)) + 1;
     const transfers: Transfer[] = [];

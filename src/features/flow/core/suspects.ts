@@ -44,7 +44,10 @@ export function needsIsolation({ record }: Item): boolean {
   return (record.crashes?.count ?? 0) >= 2;
 }
 
-/** Counts a crash during a run of the item. Returns why it is now a dead letter, or null. */
+/**
+ * Counts a crash during a run of the item. The count restarts if the step log has grown since the last crash, because that is
+ * progress. Returns the reason to make the item a dead letter, or null if it may run again.
+ */
 export function countCrash(item: Item, wasAlone: boolean, maxAttempts: number): Refusal | null {
   const { record } = item;
   const log = record.log ?? 0;

@@ -37,8 +37,8 @@ export function linkToUser(user: string, kind: LinkKind, name: string, out: Effe
 }
 
 /**
- * Indexes a message under its user. `given` is the message before `withUser` set that user. If the user has changed, the
- * message's causes are indexed too.
+ * Indexes a message under its end user. `given` is the message before its contract's `user` field was applied. If that field
+ * changed the user, the messages that caused this one are indexed too, as `cause`.
  */
 export function linkMessage(given: FlowMessage, { id, user, causation, correlation }: FlowMessage, out: Effects): void {
   if (user === undefined) return;

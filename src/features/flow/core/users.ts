@@ -23,7 +23,10 @@ export function pickUser({ user }: { readonly user?: string | undefined }): Pick
   return user === undefined ? {} : { user };
 }
 
-/** Where a message passes through the host, as a gated message or a dead letter, its user travels in the envelope's `session`. */
+/**
+ * Encodes the user for an envelope's `session` field. The user travels there when a message leaves the flow actor for the host:
+ * to pass the policy gate, or as a dead letter.
+ */
 export function userSession({ user }: { readonly user?: string | undefined }): string {
   return user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user);
 }

@@ -1,7 +1,10 @@
 /**
- * Stores the view of a message, which is what callers can see while it runs: its chosen id, attributes, status and stream. An
- * item is one message at one agent, with the key `<agent>/<message id>`. Views are on-disk records that outlive their item for as
- * long as a result does. An item that uses none of these features has no view.
+ * Stores the view of a message, which is what callers can see while it runs: the id that its sender chose, its attributes, its
+ * status and its stream. The stream is the sequence of chunks, such as model tokens, that the handler writes. It is stored in
+ * batches.
+ *
+ * An item is one message at one agent, with the key `<agent>/<message id>`. Views are on-disk records that are kept after their
+ * item has ended, for as long as results are. An item that uses none of these features has no view.
  */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -31,6 +34,7 @@ const NUMBER_DIGITS = 10;
  */
 export type StreamEntry = readonly [part: number, chunk: Json] | readonly [part: number | null];
 
+/** The view of an item that has ended. `isOffered` says whether the agent can be called with the contract `type`. */
 export interface EndedView extends View {
   readonly type: string;
   readonly isOffered: boolean;
@@ -56,7 +60,10 @@ export function attributePrefix(name: string, value: Attributes[string]): string
   return `${sha256Hex(canonicalJson([name, value])).slice(0, 24)}/`;
 }
 
-/** Applies a handler's write, unless it is the repetition of one whose commit was reported as failed. */
+/**
+ * Applies a handler's write to the view. A write is sent again if its commit was reported as failed, so a write with the same
+ * `token` as the last one is ignored.
+ */
 export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Effects): void {
   const { record } = item;
   const view = (record.view ??= { time: item.message?.time ?? record.at });
@@ -67,8 +74,8 @@ export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Ef
   if (write.status !== undefined) out.put(VIEW_TABLE, viewKey(item.key) + STATUS_SUFFIX, write.status);
   if (write.attributes !== undefined) setAttributes(item, write.attributes, out);
   for (const [at, count] of write.parts) {
-    // A write must not reset the crash count as progress does, or a handler that writes and then crashes the process would be
-    // retried forever.
+    // The crash count restarts when the step log grows beyond `crashes.log`. Advance `crashes.log` with the new entry, or a
+    // handler that writes and then crashes the process would be retried forever.
     const { crashes, log = 0 } = record;
     if (crashes?.log === log) record.crashes = { ...crashes, log: log + 1 };
     items.append(item, { is: 'wrote', at, count }, out);

@@ -2,8 +2,10 @@
  * The durable waits of handlers in a flow actor: sleeps, signals, the next attempt of a step, and a budget. Also buffers the
  * signals that arrive before a handler waits for them.
  *
- * An item is one message at one agent. Host time never goes backwards, so it runs ahead of the wall clock after that was set
- * back.
+ * An item is one message at one agent, and `at` is the position of an operation in its step log. A signal is sent to an `id`:
+ * either one message, or an input of the flow (`correlation`) and so all messages that this input caused.
+ *
+ * Timers use host time, which never goes backwards. If the machine's wall clock is set back, host time is therefore ahead of it.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -28,15 +30,18 @@ const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
 const CLOCK_TIMER = '#clock';
 const EARLY_SIGNALS_MAX = 10_000; // for one message; they are held in memory
-const FIRST_RETURNED = -1e9; // signals that a wait gave back are numbered from here, so that they go before the others
+// Signals that a wait gave back are numbered from here, so that they sort before the other buffered signals.
+const FIRST_RETURNED = -1e9;
 const CLOCK_NOISE_MS = 100;
 const CLOCK_CHECK_MS = 5000;
-export const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the policy gate
+// How long unused signals are kept, because an emitted message is briefly in no queue while it passes the policy gate.
+export const LINGER_MS = 1_000;
 
 export interface Wait extends Operation {
   readonly until: Millis | null;
   /** Set if `until` is a time on the wall clock instead of host time. */
   readonly isDate?: true;
+  /** If several waits of an item match a signal, the one with the highest rank receives it. */
   readonly rank?: number;
   /** Set if the operation starts again when the wait is over. Without `until` it waits for a budget. */
   readonly isPause?: true;
@@ -99,7 +104,10 @@ export class Waits {
     this.#items = options.items;
   }
 
-  /** Call before loading and before each input. Moves the timers of dates when the wall clock has been set. */
+  /**
+   * Call before loading and before each input. Updates `clockOffset` and, if the wall clock has been changed, moves the timers of
+   * the waits with `isDate`.
+   */
   followClock(now: Millis, out: Effects): void {
     const ahead = now - (this.#options.wallClock?.() ?? now);
     const offset = ahead < CLOCK_NOISE_MS ? 0 : ahead;
@@ -121,6 +129,7 @@ export class Waits {
     out.timer(SIGNAL_TIMER + signal.id, now + LINGER_MS);
   }
 
+  /** Starts a sleep or a signal wait. A signal wait ends at once if a matching signal is buffered. */
   begin(item: Item, request: Extract<StepRequest, { do: 'wait' }>, now: Millis, out: Effects): void {
     const { kind, name, ms, date, rank } = request;
     const operation = operationIdentity(request);
@@ -169,7 +178,9 @@ export class Waits {
     return this.#overBudget.size > 0 && this.#waits.get(key)?.some(isForBudget) === true;
   }
 
-  /** Ends the agent's waits for a budget that `admit` accepts, the oldest first. */
+  /**
+   * Offers each of the agent's operations that wait for a budget to `admit`, the oldest first, and resumes those that it accepts.
+   */
   admitWaiting(agent: string, admit: (key: string, at: number, reserve: Spend | undefined) => boolean, out: Effects): void {
     for (const [wait, key] of this.#overBudget.get(agent) ?? []) {
       if (!admit(key, wait.at, wait.reserve)) continue;
@@ -179,8 +190,9 @@ export class Waits {
   }
 
   /**
-   * Gives a signal to the oldest handler that waits for it, or buffers it. `isReturned` says that it came back from a wait that
-   * no longer wanted it, so it is older than the buffered signals.
+   * Gives a signal to the oldest handler that waits for it, or buffers it. `isReturned` says that the signal came back from a
+   * wait that no longer wanted it, so it is older than the buffered signals. Returns `not-open` if `id` has no unfinished work,
+   * and `full` if the buffer is full.
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';

@@ -1,13 +1,17 @@
 /**
  * Moves the items of a flow actor through their life cycle: routing, queueing, suspension, calls and completion. An item is one
- * message at one agent. `runs.ts` handles its runs, and `cancellation.ts` and `recovery.ts` the ends without a result.
+ * message at one agent. `runs.ts` handles the runs of its handler. `cancellation.ts` and `recovery.ts` handle items that end
+ * without a result.
  *
  *   queued ─▶ running ─▶ done, dead letter or cancelled
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  *
- * `lines` are the agents' queues. In a cluster, a stand-in is a local item that waits for the result of an item in another
- * partition.
+ * - `lines` are the agents' queues. An item's lane is its ordering key. `takes` and `says` are input and output contracts.
+ * - A callee is an item that another item's handler has called, and `at` is the position of that call in the caller's step log. A
+ * callee is `deferred` until the call's concurrency limit lets it join its queue.
+ * - The progress of a failed callee is retained, so that it can continue if the caller repeats the call.
+ * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition `record.remote`.
  */
 import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
@@ -47,8 +51,8 @@ import { pickUser, withUser } from './users.ts';
 import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
-const LOOPED_MAX = 10_000; // messages that one input sends around a cycle of agents without a timer in between
-const FOLLOWED_MAX = 4_096; // the number of recent inputs for which that is counted
+const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
+const FOLLOWED_MAX = 4_096; // the number of recent inputs whose loops are counted
 const NO_OPTIONS: InputOptions = {};
 
 export interface FlowActorOptions extends FlowPlan {
@@ -63,13 +67,16 @@ export interface FlowActorOptions extends FlowPlan {
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
   readonly keepResultsMs?: number | undefined;
-  /** Whether gated messages name the agent that emitted them as their source. */
+  /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly namesSenders?: boolean;
   /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
-  /** The machine's clock. Host time runs ahead of it after it was set back. Default: host time. */
+  /**
+   * The machine's wall clock. The host's own time never goes backwards, so the two differ after the clock was set back. Default:
+   * the host's time.
+   */
   readonly wallClock?: (() => number) | undefined;
   /** Whether this process has loaded the actor before. If so, the handlers that were running did not crash the process. */
   readonly isReloading?: () => boolean;
@@ -161,7 +168,8 @@ export class Workload implements Lifecycle {
 
   /** Rebuilds the queues from the stored items. */
   restore(items: readonly Item[], now: Millis, out: ColdEffects): void {
-    // An item that has started is the first of its lane, even if a deferred call with that key is older.
+    // Restore running items first, then items that have run before, then the rest. An item that has started must be the first of
+    // its lane, even if a deferred callee with the same ordering key is older.
     const rank = ({ record }: Item): number => (record.running ? 0 : record.run === undefined ? 2 : 1);
     for (const item of items.toSorted((a, b) => rank(a) - rank(b) || a.record.order - b.record.order)) {
       const { record, key } = item;
@@ -176,7 +184,8 @@ export class Workload implements Lifecycle {
       if (record.running) continue;
       if (record.permit === 'asked') queue.suspended += 1;
       else if (record.refusal !== undefined) this.readMessage(item, out);
-      else if (!isFirst) record.wait = undefined; // the agent's `order` has changed: it runs again in its turn
+      // The agent's `order` option has changed, so the item runs again when it is first in its lane.
+      else if (!isFirst) record.wait = undefined;
       else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
         queue.suspended += 1;
         if (record.overBudget === true) queue.overBudget += 1;
@@ -204,7 +213,8 @@ export class Workload implements Lifecycle {
     linkMessage(given, message, out);
     const { from, only, resultId, inputKey, options } = route;
     for (const agent of only === undefined ? (this.#receivers.get(message.type) ?? []) : [only]) {
-      if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
+      // A message that the host does not deduplicate has arrived twice.
+      if (this.items.get(`${agent}/${message.id}`) !== undefined) continue;
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
       if (refusal !== null) this.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
@@ -237,8 +247,8 @@ export class Workload implements Lifecycle {
     if (priority !== undefined) item.record.priority = priority;
     if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
     if (attributes !== undefined) setAttributes(item, attributes, out);
-    // A chosen id can be reused once its message has expired. A salt keeps the steps of the two messages from sharing idempotency
-    // keys.
+    // An id that the sender chose (`name`) can be reused once its message has expired. `restart` is a salt for idempotency keys,
+    // which keeps the steps of the old and the new message from sharing them.
     if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
@@ -285,7 +295,8 @@ export class Workload implements Lifecycle {
   requeue(item: Item): void {
     const { record } = item;
     if (record.wait === 'approval') record.wait = undefined;
-    if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return; // the agent's `order` has changed
+    // The agent's `order` option has changed, so another item is ahead of it.
+    if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return;
     if (record.crashes !== undefined) this.suspects.add(item);
     else if (record.compensating === true) this.queueFor(item).queueCompensation(item.key);
     else if (record.wait === 'resumed') this.queueFor(item).resume(item.key);
@@ -416,7 +427,8 @@ export class Workload implements Lifecycle {
     if (loop !== null) return this.endOperation(caller, operation, { error: handlerFailure(agent, type, loop) }, out);
     if (list.length === 0) return this.endOperation(caller, operation, {}, out);
     this.items.append(caller, { is: 'begun', ...operation }, out);
-    // A request that the broker passes on to a shard keeps its sender, so that policies apply to the agent that made it.
+    // `request.to` is set when the broker (the system agent that picks a shard) passes a request on. The request then keeps its
+    // original sender, so that policies apply to the agent that made it.
     const { source, time } =
       request.to === undefined ? { source: this.agentAddress(caller.record.agent), time: now } : caller.message!;
     const about = {
@@ -431,7 +443,7 @@ export class Workload implements Lifecycle {
     for (const [place, staged] of list.entries()) {
       const { index, data, id } =
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: place, data: staged };
-      // A callee is open if its own dead letter was retried first.
+      // In a repeated call, the callee may already be an open item, because its own dead letter was retried first.
       const open = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
       const callee = open ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...about }, now, out);
       callee.record.caller =
@@ -489,7 +501,10 @@ export class Workload implements Lifecycle {
     return true;
   }
 
-  /** Detects a deadlock. Describes the message that the callee would wait for, if that in turn waits for the caller. */
+  /**
+   * Detects a deadlock: the callee would queue behind a message that itself waits for the caller. Returns a description of that
+   * message, or null.
+   */
   #findBlocker(caller: Item, callee: Item): string | null {
     const firstInLane = (item: Item): Item | undefined => this.items.get(this.queueFor(item).first(this.laneFor(item)) ?? '');
     const first = firstInLane(callee);
@@ -506,6 +521,10 @@ export class Workload implements Lifecycle {
     this.endOperation(caller, operation, { error }, out);
   }
 
+  /**
+   * Passes a callee's result to its caller. An error fails the whole call. Otherwise the next deferred callee starts, or the call
+   * ends if none is left.
+   */
   #answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { key, at, index, reserve, name = callee.record.type } = callee.record.caller!;
     const caller = this.items.get(key)!;
@@ -522,6 +541,10 @@ export class Workload implements Lifecycle {
     this.endOperation(caller, operation, index === undefined ? ending : {}, out);
   }
 
+  /**
+   * Detaches a callee from its caller. If the callee has started, both record the link (`owner`, `leftIn` and a `left` log
+   * entry), so that a repeated call can continue it.
+   */
   #leave(caller: Item, callee: Item, out: Effects): void {
     const { record, id } = callee;
     const { at, index = 0, reserve } = record.caller!;
@@ -536,8 +559,8 @@ export class Workload implements Lifecycle {
   }
 
   /**
-   * Appends to the step log, and wakes the item if it can continue. A successful operation is progress, which renews the item's
-   * attempts.
+   * Appends to the step log, and wakes the item if it can continue. After a successful operation, earlier failed attempts no
+   * longer count against `maxAttempts`.
    */
   #append(item: Item, entry: StepEntry, out: Effects): void {
     this.items.append(item, entry, out);
@@ -584,7 +607,10 @@ export class Workload implements Lifecycle {
     out.put(EVENT_TABLE, eventKey((this.#events += 1)), event as Json);
   }
 
-  /** Reports how the item ended, once, to its caller, its stand-in, and the stored result and view. */
+  /**
+   * Reports how the item ended to everything that waits for it: its view (what `describe` shows), its caller, its stand-in in the
+   * partition `origin`, and the stored result.
+   */
   reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
     const { resultId, agent, type } = record;
