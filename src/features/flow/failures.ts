@@ -71,7 +71,10 @@ export function isFinal(thrown: unknown): boolean {
 /** Errors of Skein's own storage that occurred inside one of Skein's built-in steps. */
 const storageFailures = new WeakSet<object>();
 
-/** Marks an error so that its step waits for the storage and runs again, without using up an attempt. */
+/**
+ * Marks an error as a failure of Skein's own storage. The step that threw it runs again after a pause, without using up an
+ * attempt.
+ */
 export function asStorageFailure<E extends object>(error: E): E {
   storageFailures.add(error);
   return error;
@@ -81,7 +84,7 @@ export function isStorageFailure(thrown: unknown): boolean {
   return storageFailures.has(thrown as object);
 }
 
-/** The stored form of what a step or a handler threw. */
+/** Converts what a step or a handler threw into its stored form. `causes` limits how many nested `cause` errors are kept. */
 export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
   const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = { kind: 'step', message: clip(errorMessage(thrown)) };
   const fields: Record<string, Json> = (stored.fields = {});
@@ -95,7 +98,7 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
     }
     const className = copiedClasses.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
     if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
-    // The stack starts with the message. Shorten that first, or a long one would crowd out the frames.
+    // The stack starts with the error message. Shorten the message first, or a long message would leave no room for the frames.
     if (typeof thrown.stack === 'string') stored.stack = clip(thrown.stack.replace(thrown.message, (text) => clip(text, 1000)));
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
     if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
@@ -111,7 +114,8 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
 const copiedClasses = new WeakMap<object, string>();
 
 /**
- * Rebuilds a stored error. The result is the same in every run, so that a handler which inspects it takes the same path again.
+ * Rebuilds a stored error. The result is the same each time the handler is replayed, so that a handler which inspects it takes
+ * the same path again.
  */
 export function errorFrom(stored: StoredError): Error {
   const { kind, message, reason, fields = {}, isFinal: wasFinal, cause, stack, className, retryAfterMs: waitMs } = stored;
@@ -132,8 +136,8 @@ export function errorFrom(stored: StoredError): Error {
 }
 
 /**
- * The retry delay that an error requests: its `retryAfterMs`, or the response headers where common HTTP and model clients put
- * them.
+ * The retry delay that an error requests. It is the error's `retryAfterMs`, or else a `Retry-After` header, which is looked up in
+ * the fields where common HTTP and model clients keep response headers.
  */
 function requestedWaitMs(error: object): number | undefined {
   type Response = { readonly headers?: unknown };

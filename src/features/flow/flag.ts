@@ -82,7 +82,10 @@ export const aFlagValue: OptionRule = is.rule(
   (value) => typeof value === 'boolean' || Number.isFinite(value) || aString(value, '') === null,
 );
 
-/** The rule for a flag. It checks the shape, because the fleet's file may have loaded another copy of this package. */
+/**
+ * Validates that an option is a feature flag. It checks the shape instead of the identity, because the fleet's file may have
+ * loaded another copy of this package.
+ */
 export const aFlag: OptionRule = is.rule('a flag from defineFlag()', (value) => {
   const flag = (value ?? {}) as FeatureFlag;
   return aFlagName(flag.name, '') === null && aFlagValue(flag.default, '') === null && Object.isFrozen(flag);

@@ -1,5 +1,7 @@
 /**
- * The public types of `openFlow`: its options, and the `Flow` handle through which a program sends messages and reads results.
+ * The public types of `openFlow`: its options, and the `Flow` handle through which a program sends messages and reads results. A
+ * flow is a set of agents with durable queues. An input is a message that the program sends, and an output is a message that an
+ * agent emits to the program. An agent *offers* a contract if it can be called with it and returns a result.
  */
 import type { host as own } from '../../core/contracts/index.ts';
 import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
@@ -38,7 +40,7 @@ export interface ResultOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The options of `retry`. Either repeats finished steps, under new idempotency keys. */
+/** The options of `retry`. With either option, finished steps run again, under new idempotency keys. */
 export interface RetryOptions {
   /** Starts the message again from the top. Default: false. */
   readonly restart?: boolean;
@@ -77,8 +79,8 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
   /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
   readonly keepResultsMs?: number;
   /**
-   * Called for each output once it is durable, in order. It is not called again after a restart or after it has thrown: read what
-   * you missed with `outputs()`. Its errors become process warnings.
+   * Called for each output once it is durable, in order. A call that threw, or was missed because of a restart, is not repeated:
+   * use `outputs()` to read what you missed. Errors of the callback become process warnings.
    */
   readonly onOutput?: (output: FlowOutput<NoInfer<O[number]>>) => void;
   /** @deprecated Use `inputs`. */
@@ -97,20 +99,26 @@ export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]
   /** Called once for each message that a policy holds for approval. */
   readonly onApproval?: (request: ApprovalRequest) => void;
   /**
-   * Called if the flow stops for good; pending and later calls reject. With it, a full disk stops the flow. Without it, calls reject
-   * until there is space again, and other failures are process warnings.
+   * Called if the flow stops for good, after which pending and later calls reject. If this callback is set, a full disk also
+   * stops the flow. If it is not set, a full disk only makes calls reject until there is space again, and a failure that stops
+   * the flow becomes a process warning.
    */
   readonly onFailed?: (error: Error) => void;
 }
 
-/** A running flow with the outputs `O`, which accepts contracts of the types `Types`. Once it is closed, pending and later calls reject with a `ClosedError`. */
+/**
+ * A running flow. `O` are its output contracts, and `Types` are the type names of the contracts that it accepts. Once it is
+ * closed, pending and later calls reject with a `ClosedError`.
+ */
 export interface Flow<O extends Contract = Contract, Types extends string = string> extends MessageMethods {
   /** The host that the flow runs on. */
   readonly host: OpenHost;
   /**
-   * Sends a copy of the data and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency
-   * `key` is ignored, with a process warning and `conflict` if the data differs. The default key is the contract's `idempotency` field,
-   * or a random one. `SendOptions` in place of the key can also choose its id, attributes, delay and priority.
+   * Sends a copy of the data, and resolves once the message is durable. Waits while a queue is three quarters full.
+   *
+   * `key` is the idempotency key. It defaults to the contract's `idempotency` field, or else is random. A message with a repeated
+   * key is ignored. If its data differs, there is a process warning and the receipt has `conflict`. Pass `SendOptions` in place
+   * of the key to also choose the message's id, attributes, delay and priority.
    *
    * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
    */
@@ -157,8 +165,9 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   /** The first 100 dead letters. `skein dlq` lists all of them. */
   deadLetters(): Promise<readonly own.DeadLetter[]>;
   /**
-   * Retries the dead letter with this key, for the agent that failed on it only. It continues at the failed step, with the same
-   * idempotency keys. It starts again if an earlier release stored it, or if its steps did not and still do not match the handler.
+   * Retries the dead letter with this key, only for the agent that failed on it. The handler continues at the failed step, with
+   * the same idempotency keys. It starts from the top instead if an earlier release of Skein stored the dead letter, or if the
+   * message failed because the handler did not match its stored steps and it still does not.
    */
   retry(letter: string, options?: RetryOptions): Promise<void>;
   /** Rejects new inputs, starts no more handlers, lets the running ones finish, and closes the flow. */

@@ -38,6 +38,7 @@ export interface FuzzFinding {
   readonly what: string;
   /** The messages that reproduce the problem, which occurs at the last one. */
   readonly messages: readonly { readonly type: string; readonly data: Json }[];
+  /** The number of sequences that showed this problem. */
   readonly times: number;
 }
 
@@ -127,8 +128,8 @@ async function findProblem(agent: Agent, sequence: MessageSequence): Promise<str
 }
 
 /**
- * Runs the handler for each message, and returns the serialized outcomes or the first error. A non-retryable error is deliberate,
- * and counts as an outcome.
+ * Runs the handler for each message in turn, passing its state (`memory`) on. Returns the serialized outcomes as `said`, or the
+ * first error as `threw`. A non-retryable error is deliberate, and counts as an outcome.
  */
 async function runSequence(
   agent: Agent,

@@ -26,7 +26,7 @@ export interface FlowSnapshot {
   readonly pid: number | null;
   /** Null if no halt covers it, or if it is not running. */
   readonly halt: FlowHalt | null;
-  /** Host time of the last commit. */
+  /** The time of the last commit, on the host's clock. */
   readonly asOf: number;
   readonly status: FlowStatus;
   /** The number of dead letters that were neither retried nor dropped, by agent. */
@@ -78,7 +78,10 @@ function storePath(home: string, name: string): string {
 /** When a canary decision takes effect: at once (`live`), or when the flow is next opened (`noted`). */
 export type CanaryDecisionEffect = 'live' | 'noted';
 
-/** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
+/**
+ * Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. It first asks the running host.
+ * `askHost` returns a string if no host answers, and the decision is then written to the canary's record in the table `release`.
+ */
 export async function decideEdition(
   home: string,
   name: string,

@@ -5,11 +5,14 @@
  */
 import type { GatherOptions } from '../../platform/gather-types.ts';
 
-/** Chooses among the members that handle a contract. Default: all of them. */
+/** Selects among the members that handle a contract. Default: all of them. */
 export interface MemberSelector {
-  /** Only these members. The name of an agent stands for its instances; `act` also takes names of sectors and clusters. */
+  /**
+   * Only the members with these names. The name of an agent selects all its instances. `act` also accepts the names of sectors
+   * and clusters.
+   */
   readonly members?: readonly string[];
-  /** Only members with all of these labels. A member has its own and those of its node. */
+  /** Only members with all of these labels. A member has its own labels and those of its node. */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
@@ -21,20 +24,26 @@ export interface ActOptions extends MemberSelector {
   readonly quorum?: number;
   /** A commit is inside the window if it is at most this many milliseconds from the target time. Default: 50. */
   readonly windowMs?: number;
-  /** The time limit for preparing without `at`, and for `commit`, in milliseconds. Default: a minute more than is predicted. */
+  /**
+   * The time limit of each member's `commit` and, if `at` is not set, of its `prepare`, in milliseconds. Default: the predicted
+   * time plus one minute.
+   */
   readonly timeoutMs?: number;
   /** The time that is allowed for stalls between the decision and the target time, in milliseconds. Default: 100. */
   readonly marginMs?: number;
   /**
-   * In a cluster, invites only the members of one node, so that no coordinator across nodes is needed. That is this node, or the
-   * one that a client asks. Default: false.
+   * In a cluster of nodes, invites only the members on one node, so that no coordination across nodes is needed. That is the
+   * current node or, for a remote client, the node that receives the request. Default: false.
    */
   readonly local?: boolean;
-  /** From 0 (background) to 3 (critical). With it, the action obeys circuit breakers and degraded modes. Default: it ignores both. */
+  /**
+   * From 0 (background) to 3 (critical). An action with a priority obeys the mesh's circuit breakers, and its degraded modes,
+   * which restrict actions while many members are unhealthy. Default: the action ignores both.
+   */
   readonly priority?: 0 | 1 | 2 | 3;
   /**
-   * The person who confirmed the action, as a severely degraded mesh requires. The name is recorded with the decision, and not
-   * verified.
+   * The person who confirmed the action. A severely degraded mesh requires a confirmation. The name is recorded with the
+   * decision, but is not verified.
    */
   readonly approvedBy?: string;
   /** With `exceptions`, the result lists only the members that did not follow the decision in time. Default: `all`. */
@@ -57,11 +66,14 @@ export interface ActResult {
   readonly reason: string;
   /** The target time in milliseconds since the epoch. Null if the operation was aborted before it had one. */
   readonly at: number | null;
-  /** The half-width of the window, in milliseconds. */
+  /** The allowed distance of a commit from the target time, in either direction, in milliseconds. */
   readonly windowMs: number;
   /** How many members ended in each way. */
   readonly counts: ActCounts;
-  /** The nodes that did not answer the invitation or did not report. The members of the latter count as `unknown` and are not listed. */
+  /**
+   * The nodes that did not answer the invitation, or did not report their outcomes. The members of a node that did not report
+   * count as `unknown`, and are not listed in `members`.
+   */
   readonly unreachable: readonly string[];
   /** The outcome of each invited member, ordered by name. */
   readonly members: readonly MemberOutcome[];
@@ -75,9 +87,9 @@ export interface ActCounts {
   readonly prepared: number;
   /** Those whose `commit` succeeded. */
   readonly committed: number;
-  /** Those of the committed whose `commit` was called inside the window. */
+  /** The committed members whose `commit` was called within `windowMs` of the target time. */
   readonly insideWindow: number;
-  /** Those of `insideWindow` whose clock bound is too wide to prove it. */
+  /** The members in `insideWindow` whose clock error is too large to prove that they were inside the window. */
   readonly uncertain: number;
   /** Those that were told to abort, were stopped by a halt or a policy, or left. */
   readonly aborted: number;
@@ -111,11 +123,18 @@ export interface MemberOutcome {
   readonly reason?: string;
 }
 
-/** The options of a cascade. Those of an action apply to each phase; `quorum` and `windowMs` replace the strategy's own. */
+/**
+ * The options of a cascade. The options of an action apply to each phase. `quorum` and `windowMs` override the values that the
+ * strategy would use.
+ */
 export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local' | 'outcomes'> {
   /**
-   * `wave`: one cluster lead of each sector, then the other leads, then the rest; it stops at a phase that misses its quorum. `parallel`: all at
-   * once. `priority-first`: by impedance class, and it always continues. Default: `wave`.
+   * The order of the phases. Default: `wave`.
+   * - `wave`: first one cluster lead of each sector, then the other leads, then all other members. It stops at a phase that
+   * misses its quorum.
+   * - `parallel`: all members at once.
+   * - `priority-first`: one phase for each impedance class (members that need a similar lead time). It continues after a missed
+   * quorum.
    */
   readonly strategy?: 'wave' | 'parallel' | 'priority-first';
 }
@@ -126,17 +145,17 @@ export interface CascadePhase {
   readonly name: string;
   /** Whether a quorum of its members committed. */
   readonly reached: boolean;
-  /** The outcome of each of them. */
+  /** The outcome of the phase's action, for each of its members. */
   readonly result: ActResult;
 }
 
 /** How a cascade ended. */
 export interface CascadeResult {
-  /** Whether it had members, every phase reached its quorum, and no member was skipped. */
+  /** Whether the cascade had members, every phase reached its quorum, and no member was skipped. */
   readonly completed: boolean;
   /** The phases that had members and ran, in order. */
   readonly phases: readonly CascadePhase[];
-  /** The names of the selected members that no phase lists, as after a wave has stopped. */
+  /** The names of the selected members that took part in no phase, for example because a wave stopped early. */
   readonly skipped: readonly string[];
   /** Which budget kept the next phase from starting, if any did. */
   readonly overBudget?: string;
@@ -144,6 +163,9 @@ export interface CascadeResult {
 
 /** The options of `ctx.gather`. They are stored, so none is a function. */
 export interface HandlerGatherOptions extends Omit<GatherOptions, 'agreeOn' | 'signal'> {
-  /** Only answers that are equal in this field count towards one quorum. `.` stands for the whole answer. */
+  /**
+   * The name of a field on which the answers must agree: only answers with the same value in it count towards the same quorum.
+   * `.` compares whole answers.
+   */
   readonly agreeOn?: string;
 }

@@ -1,6 +1,7 @@
 /**
- * What `describe`, `find`, `stream`, `callback` and `approve` need of a flow. An open flow, the router of a cluster and a client in
- * another process each provide it, and `message-methods.ts` builds the same methods on all three.
+ * The low-level access to messages that the public methods `describe`, `find`, `stream`, `callback` and `approve` need. An open
+ * flow, the router of a cluster and a client in another process each provide it, and `message-methods.ts` builds the same methods
+ * on all three.
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from './approval-store.ts';
@@ -8,7 +9,11 @@ import type { ApprovalDecision, Attributes, MessageWait, StoredError } from './c
 
 export type MessagePhase = 'delayed' | 'queued' | 'running' | 'waiting' | 'completed' | 'failed' | 'cancelled';
 
-/** The state of one message at one agent. It can be serialized as JSON. */
+/**
+ * The state of one message at one agent. It can be serialized as JSON. `name` is the id that the sender chose, and `checksum` is
+ * that of the data. `batches` counts the batches of chunks in the stream that the handler writes. `isOffered` says that the agent
+ * can be called with this contract, and `isResuming` that a retried dead letter has not started again yet.
+ */
 export interface MessagePart {
   readonly id: string;
   readonly agent: string;
@@ -52,24 +57,28 @@ export interface MessageAccess {
   /** The parts of the message with this id or chosen id. Empty if the message is unknown. */
   parts(id: string): Promise<readonly MessagePart[]>;
   /**
-   * Searches the attribute index. Returns positions in the form `<age>/<id>/<agent>`, in ascending order, which is newest first.
+   * Searches the attribute index. Returns index positions in the form `<inverted time>/<id>/<agent>`, in ascending order, which
+   * is newest first.
    */
   search(query: AttributeQuery): Promise<readonly string[]>;
   /** Waits for the next batches of a stream. Resolves with null if `stop` is stopped first. */
   read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null>;
-  /** Delivers a signal only to a wait that has begun. `data` is the result of `encodeValue`, and `key` makes a repeat harmless. */
+  /**
+   * Delivers a signal, but only if a handler already waits for it. `data` is the result of `encodeValue`, and `key` is an
+   * idempotency key.
+   */
   deliver(to: PartAddress, name: string, data: Json, key: string): Promise<boolean>;
   /** The waiting approval request with this id, or all of them if `id` is null. */
   approvals(id: string | null): Promise<readonly ApprovalRequest[]>;
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;
 }
 
-/** The methods that take one request each when they are called in another process. */
+/** The methods that need only one request and one reply when they are called from another process. */
 export type SingleRequest = Exclude<keyof MessageAccess, 'read'>;
 
 /**
- * A call from another process. A `read` is a long poll, and `replaces` names an earlier poll that ends at once because this one
- * takes over its cursors.
+ * A call from another process. A `read` is a long poll with the id `poll`. `replaces` is the id of an earlier poll whose cursors
+ * this poll takes over, so that the earlier poll ends at once.
  */
 export type AccessRequest = { readonly op: 'message' } & (
   | { readonly method: SingleRequest; readonly args: readonly unknown[] }
@@ -86,7 +95,10 @@ export class StopToken {
   isStopped = false;
   readonly #waiters = new Set<() => void>();
 
-  /** Adds a wake-up function to `others`. Resolves when that function is called, or on `stop`. */
+  /**
+   * Adds a wake-up function to the set `others`, through which the caller's data source can end the wait. Resolves when that
+   * function is called, or on `stop`.
+   */
   wait(others: Set<() => void>): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -26,15 +26,13 @@ export interface MessageInfo {
   readonly id: string;
   /** The id that its sender chose, if any. */
   readonly name?: string;
-  /** Its contract. Null once it has ended, unless it has a chosen id, attributes, a status or a stream. */
+  /** The type of its contract. Null once the message has ended, unless it has a chosen id, attributes, a status or a stream. */
   readonly type: string | null;
   /** `failed`: it became a dead letter. */
   readonly state: MessagePhase;
   /** The last value of `ctx.setStatus`, or null. */
   readonly status: unknown;
-  /**
-   * What `describe` and `find` return. It covers the agents that received the message, but not the messages that they emitted.
-   */
+  /** The values by which `find` selects it, as set by its sender or with `ctx.setAttributes`. */
   readonly attributes: Attributes;
   /** What it waits for at present. */
   readonly waitsFor: readonly MessageWait[];
@@ -58,7 +56,7 @@ export interface FindOptions {
 export interface FoundMessages {
   /** The newest first. */
   readonly messages: readonly MessageInfo[];
-  /** The cursor of the next page, which may be empty; null on the last one. */
+  /** The cursor of the next page, or null on the last page. The next page may turn out to be empty. */
   readonly next: string | null;
 }
 
@@ -137,8 +135,9 @@ export function messageMethods(
 }
 
 /**
- * Calls `use` with the message's own id. An id that the sender chose can look like an own id, so if `use` finds nothing,
- * `resolve` looks `given` up as a chosen id. `resolve` returns null if it is unknown.
+ * Calls `use` with the id that Skein assigned to a message. `given` may instead be an id that the sender chose, which can have
+ * the same format. So if `use(given)` finds nothing, `resolve` looks `given` up as a chosen id, and `use` is called again with
+ * the result. `resolve` returns null for an unknown id.
  */
 export async function withMessageId<T>(
   given: string,
@@ -160,6 +159,10 @@ function aText(min: number, max: number): ReturnType<typeof is.rule> {
   return is.rule(`a text of ${min} to ${max} characters`, fits);
 }
 
+/**
+ * Merges the states of a message at each of its agents (its parts). The agent that can be called with the contract takes
+ * precedence.
+ */
 function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
   const parts = given.toSorted((a, b) => Number(b.isOffered) - Number(a.isOffered));
   const first = <T>(pick: (part: MessagePart) => T | null | undefined): T | undefined =>
@@ -177,6 +180,10 @@ function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
   };
 }
 
+/**
+ * Looks up the first attribute in the index, and filters the results by the other attributes and the state. A cursor is an index
+ * position: 13 hexadecimal digits of inverted time, followed by the message id.
+ */
 async function find(access: MessageAccess, options: FindOptions): Promise<FoundMessages> {
   checkOptions<FindOptions>('find', options, {
     attributes: is.required(someAttributes),
@@ -186,7 +193,7 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
   });
   const { state, limit = FIND_LIMIT, cursor } = options;
   const wanted = Object.entries(changeAttributes('find', {}, options.attributes));
-  // An attribute that is left out by mistake must not widen the search to other customers' messages.
+  // An attribute whose value is missing by mistake must not widen the search, for example to other customers' messages.
   if (wanted.length === 0 || wanted.length < Object.keys(options.attributes).length)
     throw new InvalidOptionError('find: "attributes" needs at least one attribute, and a value for each');
   const [name, value] = wanted[0]!;

@@ -1,6 +1,7 @@
 /**
  * Reads what one flow knows of a message, open or finished, and searches its attributes. A part is the state of the message at
- * one agent.
+ * one agent. It comes from the flow actor while the message is open, and afterwards from its stored result and its view (the
+ * record with its attributes, status and stream position).
  */
 import type { Json } from '../../core/kernel/index.ts';
 import {

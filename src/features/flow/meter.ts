@@ -9,7 +9,7 @@ import type { FlowAgent, Reservation, Spend } from './core/index.ts';
 export interface Meter {
   /** False in a simulation, and with generated inputs. */
   readonly isReal: boolean;
-  /** What the running step has reserved, or null if no budget in dollars covers the agent. */
+  /** The amount that the running step has reserved from its budget, or null if no budget in dollars covers the agent. */
   reservation(): Promise<Reservation | null>;
   /**
    * Commits the state of the ordering key, an amount spent and ledger entries, immediately and in one transaction, even while the
@@ -19,7 +19,7 @@ export interface Meter {
   checkpoint(state: unknown, spend: Spend, notes: readonly Readonly<Record<string, Json>>[]): Promise<void>;
 }
 
-/** What a metered agent needs in order to remove what its work has left on a node of a cluster. */
+/** What a metered agent needs in order to clean up what its work has left on a node of a cluster. */
 export interface NodeUpkeep {
   /** The id of the cluster. */
   readonly cluster: string;
@@ -34,8 +34,8 @@ export interface NodeUpkeep {
 export const meters: WeakMap<object, Meter> = new WeakMap();
 
 /**
- * Marks an agent as metered. A budget then does not pause it. Only its steps that `reserve` wait, and they get less than they ask
- * for if less is left.
+ * Marks an agent as metered. An exhausted budget then does not pause the whole agent. Only its steps with the option `reserve`
+ * wait for the budget. If less is left than a step asks for, the step gets the remainder.
  */
 export function metered<A extends { readonly plan: FlowAgent }>(agent: A): A {
   Object.assign(agent.plan, { isMetered: true });

@@ -8,7 +8,9 @@ import type { StepEntry } from './core/index.ts';
 import type { StepLink } from './execution.ts';
 
 /**
- * A link that plays back the step log `entries`. After them, steps that ran are acknowledged, waits end at once, and calls fail.
+ * A replacement for a handler's connection to the flow actor. It first plays back `entries`, the stored results of earlier steps.
+ * It then answers each new request by itself: a step's result is echoed back, a wait ends at once, `ctx.start` gets a made-up id,
+ * and a call fails.
  */
 export function offlineLink(entries: readonly StepEntry[]): StepLink {
   let receive: (entry: StepEntry) => void = () => {};

@@ -59,8 +59,8 @@ export interface OpenMessagesChecked {
 type Services = Pick<RunIo, 'extendContext' | 'systemOutputs'>;
 
 /**
- * Checks every open message. With `hasAllAgents`, `agents` are all that the flow will have, so a message of any other agent is a
- * failure: it would keep the flow from opening.
+ * Checks every open (unfinished) message. `hasAllAgents` says that `agents` is the flow's complete list. A message for any other
+ * agent then counts as a failure, because it would keep the flow from opening. Otherwise such a message is skipped.
  */
 export async function checkOpenMessages(
   store: OpenMessageStore,
@@ -86,6 +86,10 @@ export async function readSteps(store: RecordReader, itemKey: string): Promise<S
   return (await readValues(store, STEP_TABLE, `${itemKey}/`)) as unknown as StepEntry[];
 }
 
+/**
+ * Replays one message, and returns why it would fail, or null. A message without stored steps (`log`), or of an at-most-once
+ * agent, is not replayed.
+ */
 async function findProblem(
   store: OpenMessageStore,
   key: string,
@@ -93,7 +97,7 @@ async function findProblem(
   agent: Agent | undefined,
   services: Services,
 ): Promise<string | null> {
-  if (record.type === undefined) return null; // record version 1, whose messages have no steps
+  if (record.type === undefined) return null; // version 1 of the record format, whose messages have no steps
   if (agent === undefined) return `the code has no agent ${record.agent}`;
   if (!agent.plan.takes.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
   if (record.log === undefined || agent.plan.kind === 'once') return null;
@@ -125,6 +129,10 @@ async function findProblem(
   }
 }
 
+/**
+ * Rebuilds the handler's input from the stored records: the message, the state of its ordering key, and its steps. Returns null
+ * if the message has finished meanwhile.
+ */
 async function readPayload(store: RecordReader, key: string, record: ItemRecord, { plan }: Agent): Promise<AgentPayload | null> {
   const stored = await readMessage(store, key);
   if (stored === undefined) return null;

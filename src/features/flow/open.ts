@@ -1,4 +1,8 @@
-/** Opens a flow on a host of this machine: the `flow` actor owns the messages, and its activities are the agents' handlers. */
+/**
+ * Opens a flow (a set of agents with durable queues) on a host of this machine. The `flow` actor owns the messages, and its
+ * activities are the agents' handlers. On a host, `rooms` are its actors, `say` sends a message to an actor, and `ask` queries an
+ * actor.
+ */
 import { basename, join } from 'node:path';
 import { flow as contracts } from '../../core/contracts/index.ts';
 import { checkOptions, ClosedError, is, errorMessage, type OptionRules, SkeinError } from '../../core/kernel/index.ts';
@@ -82,8 +86,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
   given: FlowOptions<O>,
   internals: FlowInternals & HostInternals,
 ): Promise<Flow<O[number]>> {
-  // Earlier releases passed further options on to `openHost` without declaring them. They are still accepted, and `openHost`
-  // checks them.
+  // Earlier releases passed further options on to `openHost` without declaring them (`UNDECLARED`). They are still accepted, and
+  // `openHost` checks them.
   checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
   const options = given as unknown as FlowOptions;
   const { name, slo, rules = [], onApproval } = options;
@@ -111,7 +115,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
-  // Handlers may start before `openHost` has returned.
+  // Handlers may start before `openHost` has returned, so `onHost` makes their calls wait for the host.
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
   let blobs: Blobs | null = null;
@@ -259,6 +263,7 @@ async function finishesWithin(ms: number, work: Promise<void>): Promise<boolean>
   }
 }
 
+/** The command with which the CLI promotes or rolls back a canary in a running flow. */
 function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOptions['commands']>> {
   return {
     async decide({ agent: agentName, edition, to, by }) {

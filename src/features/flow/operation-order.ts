@@ -1,11 +1,15 @@
 /**
- * Finds the position in the step log of each operation (a step, sleep, signal wait or call) that a handler starts. Usually that
- * is the next position. I/O outside steps lets parallel code start its operations in a different order in each run, so each is
- * stored with a label (`branch`) that identifies it:
+ * Finds the position in the step log (the stored results of a message) of each operation that a handler starts: a step, sleep,
+ * signal wait or call. Usually that is the next position. But if parallel code does I/O outside steps, it can start its
+ * operations in a different order in each run. So each operation is stored with a label (`branch`) that identifies it:
  *
- * - `2.0`: its indexes in the `Promise.all` calls that wait for it.
- * - `?3`: it began after such I/O, in code that the handler is not visibly awaiting, and is the fourth with its name.
- * - `+3`: it is the fourth with its name, and follows an operation with a `?` label.
+ * - `2.0`: the operation is in element 2 of one `Promise.all`, and in element 0 of another that is nested with it.
+ * - `?3`: the operation began after such I/O, in code that the stack trace does not connect to the handler (`isHidden`). It is
+ * the fourth operation with its name.
+ * - `+3`: it is the fourth operation with its name, and follows an operation with a `?` label.
+ *
+ * A turn is one stretch of handler code, until the microtasks are drained. An operation that starts outside a turn must have been
+ * triggered by I/O.
  */
 import { afterMicrotasks } from './call-sites.ts';
 import { isNumbered, type LoggedOperation, type Operation, type OperationKind, type StepLog } from './core/index.ts';
@@ -54,7 +58,10 @@ export class OperationOrder {
     afterMicrotasks(this.#endTurn);
   }
 
-  /** Assigns a position and a label to an operation. `indexes` is the result of `currentBranch`. */
+  /**
+   * Assigns a position and a label to an operation. `indexes` comes from `currentBranch` in `call-sites.ts`: the `Promise.all`
+   * indexes, an empty string in sequential code, or null if the stack does not lead to the handler.
+   */
   place(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
     const isAfterIo = !this.#isInTurn;
     this.beginTurn();
@@ -78,6 +85,10 @@ export class OperationOrder {
     this.#isInTurn = this.#isInIoTurn = false;
   };
 
+  /**
+   * The first unclaimed position that is stored with this label. Otherwise the next position, unless that belongs to another
+   * branch.
+   */
   #findByBranch(branch: string): number {
     const { next } = this;
     const logged = this.#log.operations.get(next);
@@ -86,6 +97,10 @@ export class OperationOrder {
     return own ?? (logged === undefined || logged.branch === '' ? next : this.#firstFreePosition());
   }
 
+  /**
+   * The position of an operation outside `Promise.all`. If the log has numbered labels, the operation is matched by its name and
+   * `count`.
+   */
   #findByName(kind: OperationKind, name: string, count: number, isHidden: boolean): number {
     const { next } = this;
     if (!isHidden && !this.#log.hasNumbered) return next;

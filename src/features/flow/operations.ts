@@ -1,6 +1,10 @@
 /**
  * Implements the durable operations of a handler's context: steps, sleeps, signals and calls. Each validates and copies its
  * arguments, and then starts through `Execution`, which returns the stored result on a replay.
+ *
+ * `execution.start` takes a `begin` function, which only runs if no result is stored, and a `decode` function for the stored
+ * result. `execution.send` sends a request to the flow actor. Arguments of a call go ahead in `stage` requests, because they may
+ * not fit into one request.
  */
 import {
   canonicalJson,
@@ -63,7 +67,10 @@ interface WaitGroup {
   open: StartedOperation[];
 }
 
-/** A contract whose call passes the handler's own message on to one of the agents that offer it. */
+/**
+ * A contract with a chosen receiver. Calling it forwards the handler's own message to the agent `to`, one of several that can be
+ * called with the contract.
+ */
 export interface AddressedContract extends Contract {
   readonly to?: string;
 }
@@ -91,7 +98,7 @@ export class Operations {
       void this.#options.execution.send({ do: 'compensates' });
   }
 
-  /** Runs the compensations that were registered, the last one first. */
+  /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
   async compensate(): Promise<void> {
     for (const [index, { name, run, options }] of [...this.#compensations.entries()].toReversed())
       // oxlint-disable-next-line no-await-in-loop -- one after the other
@@ -99,7 +106,9 @@ export class Operations {
   }
 
   /**
-   * Implements `ctx.patched`. `isRecorded` is set when a finished message is replayed, so a marker that is missing was never set.
+   * Implements `ctx.patched`, which tells a handler whether to take a new code path. It returns true, and stores a marker, unless
+   * the message has already passed this point under the old code. `isRecorded` is set when a finished message is replayed: a
+   * missing marker then means the old path.
    */
   patched(name: string, isRecorded: boolean): boolean {
     const { execution } = this.#options;
@@ -195,8 +204,8 @@ export class Operations {
   }
 
   /**
-   * Implements `ctx.authorize`. If a policy objects or the handler asks for approval, it calls the system agent for tools, whose
-   * start passes the policy gate. Otherwise it only stores the permission.
+   * Implements `ctx.authorize`. If a policy objects to the tool call (`flow.holds`) or the handler asks for approval, this calls
+   * the system agent for tools, which the policy gate must allow to start. Otherwise it only stores that the call was allowed.
    */
   authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
     const { execution, environment } = this.#options;
@@ -238,8 +247,8 @@ export class Operations {
   }
 
   /**
-   * The group for a new wait. It outranks the waits that the handler was awaiting when another operation ended, because those
-   * have probably lost a race.
+   * Returns the group for a new signal wait. If an open wait was already awaited when another operation ended, it has probably
+   * lost a `Promise.race`. The new wait then starts a group of a higher rank, so that it receives the signal first.
    */
   #waitGroup(name: string): WaitGroup {
     const group = this.#waitGroups.get(name) ?? { rank: 0, open: [] };
@@ -279,7 +288,7 @@ export class Operations {
     const { execution, environment } = this.#options;
     const what = `the ${contract.type} of a call`;
     const copies = Array.from(list, (data) => acceptPayload(data, what, contract));
-    // A call of the mesh is named after its action or gather, instead of the wrapping contract.
+    // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after the request inside it.
     const inner =
       contract.type === MESH_TYPE
         ? (copies[0] as unknown as {

@@ -21,11 +21,17 @@ export { referencedBlob } from '../../core/protocol/index.ts';
 
 /** Above this size, the two disk flushes of a blob cost less than the copies in records, journal and memory. */
 const INLINE_CHARS_MAX = 64 * 1024;
-/** The policy gate has to block while it reads a blob, so gated messages stay inline for as long as a record can hold them. */
+/**
+ * The inline limit for messages whose contract has `risk: 'gated'`, which the policy gate must read. The gate blocks while it
+ * reads a blob, so they stay inline as long as they fit into a record.
+ */
 const GATED_CHARS_MAX = 200_000;
 /** The total size of the small fields that stay inline beside a blob. */
 const KEPT_CHARS_MAX = 2048;
-/** Below the limits of a message, with room for the envelope around the value. */
+/**
+ * Limits on the nesting and the number of keys of an inline value. They are below those of a whole message, to leave room for the
+ * envelope.
+ */
 const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
 
@@ -103,7 +109,8 @@ function unreadableError(what: string, error: unknown): StorageError {
 
 async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Promise<Json> {
   const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
-  // `id` is also the default of `idempotency`, where it means the message id.
+  // The default of `idempotency` is `id`, which then means the message id and not a field. So keep a field `id` only if it is the
+  // ordering key.
   const fields = keys.filter((key) => key !== 'id' || contract?.orderingKey === 'id');
   if (contract?.user !== undefined) fields.push(contract.user);
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
@@ -116,8 +123,9 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
 }
 
 /**
- * Splits an object into inline and moved fields. It keeps `keys`, then the smallest fields while `space` lasts, and then the
- * small fields of nested objects.
+ * Splits an object into the fields that stay inline (`kept`) and those that go to the blob (`moved`). The fields in `keys` always
+ * stay. The others stay, smallest first, while `space` has characters left. A nested object that is too large is split in the
+ * same way.
  */
 function split(object: Fields, keys: readonly string[], space: { left: number }, depth = 0): { kept: Fields; moved: Fields } {
   const kept: Record<string, Json> = {};
@@ -143,7 +151,10 @@ function split(object: Fields, keys: readonly string[], space: { left: number },
   return { kept, moved };
 }
 
-/** Merges the two halves of a value. Inline fields win, because a policy may have trimmed one. */
+/**
+ * Merges the blob's fields with the inline fields. Inline fields win, because a policy may have changed one after the value was
+ * stored.
+ */
 function merge(moved: Fields, kept: Fields): Fields {
   const whole = { ...moved };
   for (const [key, value] of Object.entries(kept)) {

@@ -25,7 +25,7 @@ export interface FlowPort {
   onStorageFailure?(error: Error): void;
   newId(): Id;
   readonly blobs: Blobs;
-  /** Absent in a simulation, which makes no spans. */
+  /** The flow's name and partition for tracing spans. Absent in a simulation, which creates no spans. */
   readonly traceSource?: TraceSource;
 }
 

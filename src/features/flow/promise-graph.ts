@@ -1,10 +1,18 @@
 /**
  * Works out where the value of a handler's `waitForSignal` would go, because a wait that has lost a race must not consume the
- * next signal. JavaScript does not expose a promise's subscribers, so V8's promise hooks record them in a graph while a handler
- * runs. The hooks only observe: a run takes the same path with and without them. Design decision 230 has the reasons.
+ * next signal. For example, after `await Promise.race([ctx.waitForSignal('a'), ctx.sleep(1000)])` has timed out, the wait only
+ * leads to a settled promise.
  *
- * A manual promise is one whose resolve function is held by user code (`new Promise`, `Promise.withResolvers`). A job is one
- * microtask, or one stretch of synchronous code.
+ * JavaScript does not expose a promise's subscribers, so V8's promise hooks (`onInit`, `onBefore`, `onSettled`) record them in a
+ * graph while a handler runs. The hooks only observe: a run takes the same path with and without them. Design decision 230 has
+ * the reasons.
+ *
+ * - A node's `followers` are the promises that receive its value.
+ * - A manual promise is one whose resolve function is held by user code (`new Promise`, `Promise.withResolvers`). The hooks
+ * cannot see which callback will resolve it, so the graph guesses from the manual promises that were created shortly before
+ * (`nearby`).
+ * - A job is one microtask, or one stretch of synchronous code.
+ * - A promise is dangling if nothing uses its value.
  */
 import { promiseHooks } from 'node:v8';
 import { functionLocation, isBuiltIn, syncStack } from './call-sites.ts';
@@ -21,7 +29,10 @@ import { functionLocation, isBuiltIn, syncStack } from './call-sites.ts';
 export type Demand = (typeof DEMANDS)[number];
 const DEMANDS = ['lost', 'forwarded', 'heard', 'unknown', 'awaited'] as const;
 
-/** Recording is slow, so it stops for good once a handler has created this many promises without waiting for a signal. */
+/**
+ * Recording is slow, so each handler starts with an allowance (`probation`). Recording stops for good once the handler has
+ * created this many promises without waiting for a signal.
+ */
 const PROBATION_PROMISES = 2_000;
 const NEARBY_MAX = 8;
 const COMBINATORS: ReadonlySet<unknown> = new Set(['race', 'any', 'all', 'allSettled']);
@@ -39,8 +50,8 @@ class PromiseNode {
   /** Whether it was resolved as soon as it was created, so that it cannot be a race. */
   isImmediate = false;
   /**
-   * Whether its next job is that of a `then` or an `await`. Any other job subscribes it to the thenable with which it was
-   * resolved.
+   * Whether this promise's next job runs a `then` callback or continues after an `await`. Otherwise the job subscribes this
+   * promise to the thenable that it was resolved with.
    */
   isReaction = false;
   /** The number of results that the handler had received when this promise was created. */
@@ -59,7 +70,10 @@ class PromiseNode {
   }
 }
 
-/** Promises that were created together. `isDecided` is set once a callback of one of them has resolved a manual promise. */
+/**
+ * The promises that one job has created, which may be the contestants of a hand-written race. `isDecided` is set once a callback
+ * of one of them has resolved a manual promise, which would end that race.
+ */
 interface Group {
   isDecided: boolean;
 }
@@ -74,14 +88,21 @@ interface Nearby {
   readonly earlier: Nearby | undefined;
 }
 
-/** A call of an async function, of an async generator's `next`, or of an executor. */
+/**
+ * A call of an async function, of an async generator's `next`, or of a promise executor. `node` is the promise that it returns,
+ * `code` is the function's source location, and `entry` is the source position at which the promise was created.
+ */
 interface Activation {
   readonly node: PromiseNode;
   code?: string;
   readonly entry?: number;
 }
 
-/** A microtask, or other synchronous code, of a recorded handler. */
+/**
+ * A microtask, or other synchronous code, of a recorded handler. `running` is the promise whose job it is. `adopter` is set while
+ * that promise subscribes to a thenable. `combined` are the promises of `Promise.race`, `any`, `all` and `allSettled` that the
+ * job has created.
+ */
 interface Job {
   readonly graph: PromiseGraph;
   readonly running?: PromiseNode;
@@ -102,8 +123,8 @@ class Identity {
 }
 
 /**
- * Attaches a node to a promise as a private field. Unlike a symbol that is invisible to user code, and unlike a WeakMap it does
- * not make the nodes survive minor garbage collections.
+ * Attaches a node to a promise as a private field. A private field, unlike a symbol, is invisible to user code. Unlike a WeakMap
+ * entry, it does not make the node survive minor garbage collections.
  */
 class Stamp extends Identity {
   #node: PromiseNode | undefined;
@@ -181,6 +202,7 @@ export class PromiseGraph {
   }
 }
 
+/** Where a promise's value goes: how much it is wanted, and a way to learn when that may change. */
 export interface Reach {
   readonly demand: Demand;
   /** Calls back when a promise that the value would reach gets another subscriber. */
@@ -219,6 +241,7 @@ export function unrecorded<T>(call: () => T): T {
   }
 }
 
+/** Follows a value to the ends of the graph, and takes the highest demand among them. */
 function reachFrom(start: PromiseNode): Reach {
   const reached = new Set<PromiseNode>();
   let rank = 0;
@@ -248,11 +271,15 @@ function isUse(node: PromiseNode): boolean {
   return node.role !== 'passive' || node.followers.some(isUse);
 }
 
+/**
+ * The demand at one end of the graph. If the end is a callback that nothing awaits, this guesses whether it is a real listener
+ * (`heard`), or only resolves a nearby manual promise that is no longer wanted (`forwarded`).
+ */
 function demandAt({ role, graph, group, nearby }: PromiseNode, reached: Set<PromiseNode>): Demand {
   if (role === 'root') return 'awaited';
   if (role === 'unknown' || !graph.isComplete) return 'unknown';
   for (let [each, count] = [nearby, 0]; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
-    // As with `p-limit`: the manual promise has adopted the wait, and the callback only notes that it has ended.
+    // A wrapper such as `p-limit` has resolved the manual promise with the wait itself. The callback then only does bookkeeping.
     if (each.node.isResolved && reached.has(each.node)) return 'forwarded';
     const isWanted = !each.node.isResolved && findEnds(each.node, reached).length > 0;
     if (isWanted && count === 0) return 'heard';
@@ -275,6 +302,10 @@ function unknownNode(graph: PromiseGraph): PromiseNode {
   return Object.assign(new PromiseNode(graph), { role: 'unknown' } as const);
 }
 
+/**
+ * The hook for a new promise. `parent` is the promise whose `then` or `await` created it. Adds a node, and uses the stack to find
+ * out which call made it and whose value it receives.
+ */
 function onInit(promise: object, parent: object | undefined): void {
   const source = Stamp.of(parent);
   if (job === null) return source && link(source, unknownNode(source.graph));
@@ -328,6 +359,10 @@ function onMade(current: Job, node: PromiseNode, stack: readonly NodeJS.CallSite
   }
 }
 
+/**
+ * Records a promise that `then` has created. If a combinator such as `Promise.race` called `then`, the value goes to the
+ * combinator's promise.
+ */
 function onThen({ combined }: Job, source: PromiseNode | undefined, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
   const caller = stack.find((site) => site.getFunctionName() !== 'then');
   const name = caller !== undefined && isBuiltIn(caller) ? caller.getFunctionName() : null;
@@ -341,6 +376,7 @@ function isConstructor(site: NodeJS.CallSite): boolean {
   return site.isConstructor() && site.getFunctionName() === 'Promise' && isBuiltIn(site);
 }
 
+/** The hook before a promise's microtask runs. Sets the current `job`. */
 function onBefore(promise: object): void {
   const running = Stamp.of(promise);
   if (running === undefined) return void (job = null);
@@ -377,6 +413,10 @@ function onResolved(node: PromiseNode, isImmediate: boolean): void {
   node.isResolved = true;
 }
 
+/**
+ * Marks a group as decided when one of its dangling callbacks resolves a manual promise, as the winner of a hand-written race
+ * does.
+ */
 function noteDecision(running: PromiseNode, resolved: PromiseNode): void {
   const { owner } = running;
   const isResumed = owner !== undefined && syncStack(onSettled).some((site) => functionLocation(site) === owner.code);

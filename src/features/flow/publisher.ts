@@ -1,8 +1,11 @@
 /**
- * Implements `ctx.write`, `setStatus` and `setAttributes` for one run of a handler. Every write belongs to a part of the
- * message's stream, which is identified by the position of an operation: the step that is running, or else the operation that
- * ended last. If that operation has to run again, its part is discarded. The step log counts the writes outside steps in each
- * part, so that a replay skips them.
+ * Implements `ctx.write`, `setStatus` and `setAttributes` for one run (one call) of a handler. `ctx.write` appends a chunk to the
+ * message's stream, which callers can read live.
+ *
+ * The stream is divided into parts. Each part belongs to one operation, such as a step, and has that operation's position `at` in
+ * the step log. A write goes to the part of the running step or, outside steps, of the operation that ended last. If an operation
+ * has to run again, readers are told to discard its part. The step log counts the writes outside steps in each part, so that a
+ * replay skips them.
  */
 import { InvalidOptionError, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import { type AttributeChanges, changeAttributes } from './attributes.ts';
@@ -24,6 +27,10 @@ export interface StepOutput {
   hasWritten: boolean;
 }
 
+/**
+ * Finds or creates the message's `StreamWriter`, which is shared by its runs. The writer's `unstored` set has the steps that
+ * succeeded, but whose result is not durable yet.
+ */
 export interface WriterSource {
   find(): StreamWriter | undefined;
   open(): StreamWriter;
@@ -48,7 +55,8 @@ export class Publisher {
   }
 
   /**
-   * Takes over the message's writer from an earlier run, and flushes it. The step log is complete once the result has resolved.
+   * Takes over the message's writer from an earlier run, and flushes it. Once the returned promise resolves, the step log has the
+   * counts of all earlier writes.
    */
   takeOver(): Promise<void> | null {
     this.#writer = this.#source()?.find();
@@ -105,6 +113,10 @@ export class Publisher {
     return this.#writer?.flush() ?? null;
   }
 
+  /**
+   * Sends a write to its part. Outside steps, a write is skipped if an earlier run has made it. A write after the run has ended
+   * is dropped, and `isSpoiled` makes the next run replay the handler from the top.
+   */
   #publish(step: StepOutput | undefined, make: (part: number) => Published): Promise<void> {
     const execution = this.#execution;
     if (step !== undefined) {

@@ -28,9 +28,12 @@ export class Recording {
     }
   }
 
-  /** The payload of a run, with the state and steps that it saw. Returns null if part of them is older than the journal. */
+  /**
+   * The input of a past run of a handler, completed with the state and the step log that the run saw. Returns null if some of
+   * those records were written before the start of the journal.
+   */
   rebuildInput(agent: string, payload: AgentPayload, outcome: Completed): AgentPayload | null {
-    if (payload.run === undefined) return payload; // record version 1 had the state in the payload
+    if (payload.run === undefined) return payload; // version 1 of the record format had the state in the payload
     const state = [...(this.#states.get((outcome.isFormerState === true ? payload.formerStateOf : payload.stateOf) ?? '') ?? [])];
     const log = [...(this.#logs.get(`${agent}/${payload.message.id}`) ?? [])];
     if (state.length !== (outcome.stateParts ?? 0) || (payload.hasSteps === true && log.length === 0)) return null;
@@ -46,8 +49,8 @@ export function isCompletion(value: unknown): value is Completed {
 }
 
 /**
- * The part of an outcome on which a replay has to agree with the record: emitted messages (`said`), state and result. The state
- * is compared as a value, because its stored text also depends on the order of keys.
+ * The part of an outcome that a replay must reproduce: the emitted messages (`said`), the state and the result. The state is
+ * rebuilt from its stored parts and compared as a value, because its stored text also depends on the order of keys.
  */
 export async function comparableOutcome(outcome: Completed, { stateParts = [] }: AgentPayload, blobs: Blobs): Promise<Json> {
   const { said, staged, state, memory, result } = outcome;

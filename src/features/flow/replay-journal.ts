@@ -41,6 +41,10 @@ async function lacksInput(history: History, query: CompletionQuery, start: numbe
   return false;
 }
 
+/**
+ * Reads the journal from `start`, tracking state and step logs, and yields the completions between `from` and `to`. The keys of
+ * messages start with the agent's name.
+ */
 async function* scan(
   history: History,
   { agents, from, to, prunedBefore }: CompletionQuery,

@@ -40,7 +40,7 @@ export interface FlowReplayed {
   readonly differing: number;
   /** The first difference, or null. */
   readonly first: FlowDifference | null;
-  /** The open messages that would fail with these agents. Absent if there are none, or if the range has an end. */
+  /** The unfinished messages that would fail with these agents. Absent if there are none, or if the option `to` is set. */
   readonly failing?: readonly OpenDifference[];
   /** The number of messages that were skipped because their input, state or steps are no longer in the journal. */
   readonly missing: number;

@@ -21,7 +21,10 @@ export class RunEnvironment {
   /** The blob store. Its calls are retried while the storage fails. */
   readonly blobs: Blobs;
   readonly #timeoutMs: number;
-  /** The time limits of the running steps that have their own. */
+  /**
+   * The `timeoutMs` of each running step that has one, and the length of each `pause`. The handler's time limit is extended by
+   * the largest.
+   */
   readonly #extensions: number[] = [];
 
   constructor({ timeoutMs }: FlowAgent, io: RunIo, flow: FlowServices | undefined) {

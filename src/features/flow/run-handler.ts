@@ -1,4 +1,11 @@
-/** Runs a handler once: loads its input and state, builds its context, and turns what it did into the activity's outcome. */
+/**
+ * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
+ *
+ * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
+ * and calls, and `Publisher` implements streaming. `flow` is undefined when there is no host, as in a replay or a fuzz test.
+ * `says` and `said` are the output contracts and the emitted messages. `say`, `memory` and `remember` are older names of `emit`,
+ * `state` and `setState`.
+ */
 import { randomBytes } from 'node:crypto';
 import {
   canonicalJson,
@@ -45,8 +52,10 @@ import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 const AUDITED_STEPS_MAX = 100;
-const KEPT_FROM_ENTRIES = 32; // a suspended handler stays in memory from this log length on; a shorter log is cheap to replay
-const UNSTAGED_MAX = 2; // up to this many emitted messages fit into an outcome without a size check
+// A suspended handler stays in memory once its step log has this many entries; a shorter log is cheap to replay.
+const KEPT_FROM_ENTRIES = 32;
+// Up to this many emitted messages always fit into an outcome; more may be staged (sent to the actor in advance).
+const UNSTAGED_MAX = 2;
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
 
@@ -118,6 +127,7 @@ class HandlerRun implements SuspendedRun {
   #environment: RunEnvironment;
   #link: StepLink;
   #storedState: StoredState = NO_STATE;
+  /** Whether the state was read from the key that an older record format used, and has to move. */
   #isFormerState = false;
   #newState: Json | undefined = undefined;
   #spends = 0;
@@ -174,7 +184,8 @@ class HandlerRun implements SuspendedRun {
         new InvalidOptionError(`the retry was to start from ${JSON.stringify(unknownStep)}, but this message has no such step`),
       );
     const state = await this.#readState();
-    // The inline fields of a message with a blob come back sorted from the store, so sort them in every run.
+    // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
+    // first run too. Every run then sees the same field order.
     const data =
       referencedBlob(message.data) === null
         ? copyJson(message.data, message.type)
@@ -201,6 +212,7 @@ class HandlerRun implements SuspendedRun {
     return !this.#hasSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
   }
 
+  /** Converts the end of a run into the activity's outcome or error, after flushing the handler's stream. */
   async #finish(end: RunEnd): Promise<RunOutcome> {
     const environment = this.#environment;
     const { flow, io, signal } = environment;
@@ -223,8 +235,8 @@ class HandlerRun implements SuspendedRun {
   }
 
   /**
-   * Replays the handler through its stored steps, which registers its compensations, and then runs those. With `isCheck` it only
-   * replays.
+   * Replays the handler through its stored steps, so that it registers its compensations (the undo functions of `ctx.onAbort`),
+   * and then runs them. With `isCheck`, which tests new code against the stored steps, it only replays.
    */
   async #compensate(handler: () => unknown, cancelled: AbortController): Promise<void> {
     const { isCheck } = this.#environment.io;
@@ -298,7 +310,8 @@ class HandlerRun implements SuspendedRun {
         operations.onAbort(name, run, options);
       },
       patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
-      // Bound, because the `this` of an arrow function is hidden (`Captured.isPartial`).
+      // Use `bind` instead of an arrow function. `captured-values.ts` inspects the values that a step's function captures, and
+      // cannot see the `this` of an arrow function.
       currentTime: () => step('current time', this.#now.bind(this)),
       sleep: (duration) => operations.sleep(duration),
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
@@ -367,6 +380,9 @@ class HandlerRun implements SuspendedRun {
     this.#emitted.push({ contract: declared, data: acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared) });
   }
 
+  /**
+   * Implements `ctx.spend`. Outside steps, a replay repeats the calls of earlier runs, so the first `spends` calls are skipped.
+   */
   #spend(report: SpendReport): void {
     const spend = acceptSpend(report);
     const { spends = 0, compensating } = this.#payload;
@@ -381,6 +397,7 @@ class HandlerRun implements SuspendedRun {
     this.#environment.flow?.trace?.spend({ ...report, ...spend });
   }
 
+  /** The extra operations of a metered agent, which commits its state and spending while it runs (see `meter.ts`). */
   #meter(): Meter {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
@@ -399,7 +416,10 @@ class HandlerRun implements SuspendedRun {
     };
   }
 
-  /** The next deterministic random value. A step has a sequence of its own, because a replay skips it. */
+  /**
+   * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
+   * shift all later values.
+   */
   #draw(): string {
     const { scope } = this.#operations.steps;
     return scope === null
@@ -407,6 +427,7 @@ class HandlerRun implements SuspendedRun {
       : deterministicHex(scope.step.idempotencyKey, scope.draws++);
   }
 
+  /** Builds the outcome of a handler that has returned: its emitted messages, new state and result. Large values go to blobs. */
   async #complete(returned: unknown): Promise<Completed> {
     const [{ blobs, flow, io }, { name }, stored] = [this.#environment, this.#plan, this.#storedState];
     const result = this.#acceptResult(returned);

@@ -32,7 +32,9 @@ export interface FlowServices {
   /** The agent's plan within this flow. */
   readonly plan: FlowAgent;
   readonly runtime: AgentRuntime;
+  /** The connection to the flow actor, through which steps are stored and read. */
   readonly link: StepLink;
+  /** Provides the writer of the message's stream (`ctx.write`). */
   readonly writers: WriterSource;
   readonly trace: RunTrace | null;
   readonly isCancelled: () => boolean;
@@ -48,7 +50,7 @@ export interface FlowServices {
   readonly hasEncrypted: boolean;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
-  /** What a step of this message has reserved. */
+  /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
   /**
    * In a cluster: whether the reservations of all nodes fit into the budgets, according to a read that starts after this call.
@@ -58,8 +60,10 @@ export interface FlowServices {
   readonly unstored: Pick<HighChurnMap<string, string | null>, 'get' | 'set' | 'delete'>;
   /** The handler as the last run left it, if it has stayed in memory. */
   readonly suspended: SuspendedRun | undefined;
+  /** Keeps a suspended handler in memory, so that its next run needs no replay. */
   readonly keep: (suspended: SuspendedRun) => void;
   readonly readState: (owner: string) => Promise<readonly StatePart[]>;
+  /** Returns why the contract cannot be called in this flow, or null if it can. */
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: (contract: Contract) => void;
   /** Whether a policy objects to an emitted output of the flow, or to a tool call. */

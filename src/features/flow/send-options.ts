@@ -1,4 +1,7 @@
-/** Validates the options of a flow's `send` and `call`, and derives a message's own id from an id that its sender chose. */
+/**
+ * Validates the options of a flow's `send` and `call`. A message has an id that Skein assigns (its own id), and may also have an
+ * id that its sender chose, from which the own id is then derived.
+ */
 import {
   checkArgument,
   checkOptions,
@@ -20,21 +23,28 @@ const DELAY_MS_MAX = 1e13; // three centuries
 
 /** When and how urgently a message is handled, and what it can be found by. */
 export interface DeliveryOptions {
-  /** Values for `find`, such as `{ customer: 'acme' }`. With the id, they have at most about 950 characters as JSON. Default: none. */
+  /**
+   * Values by which `find` selects the message, such as `{ customer: 'acme' }`. Together with the id, they may have about 950
+   * characters as JSON. Default: none.
+   */
   readonly attributes?: AttributeChanges | undefined;
   /** The message joins its queue after this many milliseconds, and holds no ordering key until then. Default: 0. */
   readonly delayMs?: number | undefined;
   /** In place of `delayMs`: a date, or milliseconds since the epoch. */
   readonly at?: Date | number | undefined;
-  /** An integer. Queued messages with a higher one start first, within the order of each key. Its calls and emits inherit it. Default: 0. */
+  /**
+   * An integer. Queued messages with a higher priority start first, but never overtake a message with the same ordering key. The
+   * messages that the handler emits or calls inherit the priority. Default: 0.
+   */
   readonly priority?: number | undefined;
 }
 
 /** The options of `send` and `call`. A string in their place is the `key`. */
 export interface SendOptions extends DeliveryOptions {
   /**
-   * An id of your choice, such as `order-17`, for `signal`, `result`, `cancel`, `describe` and `stream`. It is also an idempotency
-   * key: a second message with this id is ignored while the first is open, for a day, and for as long as its result is kept.
+   * An id of your choice, such as `order-17`, for `signal`, `result`, `cancel`, `describe` and `stream`. It is also an
+   * idempotency key. A second message with this id is ignored as long as any of these holds: the first is unfinished, it is less
+   * than a day old, or its result is still kept.
    */
   readonly id?: string | undefined;
   /** The idempotency key. */

@@ -1,17 +1,26 @@
 /**
- * Keeps the `waitForSignal` calls of one run that have lost a race from swallowing signals. `promise-graph.ts` tells where the
- * value of a wait would go (its `Demand`).
+ * Keeps the `waitForSignal` calls of one run of a handler from swallowing signals after they have lost a race, such as a
+ * `Promise.race` with a timeout. `findReach` (`promise-graph.ts`) tells where the value of a wait would go, as a `demand`:
  *
- * A wait whose value provably goes nowhere gives its signal back, and is dormant until it is awaited again. A wait whose value
- * ends in a callback receives the signal "on trial", because only running the callback tells a real listener from a hand-written
- * race. If nothing visible follows, the signal is "spare", and is taken back when another wait needs it.
+ * - `awaited`: the handler waits for it. The wait receives its signal normally.
+ * - `lost`: it provably goes nowhere. The wait gives its signal back to the flow actor, and is *dormant* until it is awaited
+ * again.
+ * - `heard`: it goes to a callback that nothing awaits. `forwarded`: that callback seems to belong to a hand-written race that
+ * has ended. `unknown`: it goes to code that was not recorded.
+ *
+ * In the last three cases only running the callback tells a real listener from a lost race, so the wait receives the signal *on
+ * trial*. If the handler then neither starts an operation nor uses the value, the signal is *spare*, and can be taken back when
+ * another wait needs it.
  */
 import { NonDeterminismError } from '../../core/kernel/index.ts';
 import { type EndedEntry, type LoggedOperation, operationIdentity, type StepLog, type StepRequest } from './core/index.ts';
 import type { ExecutionOptions, StartedOperation } from './execution-types.ts';
 import { type Demand, PromiseGraph, findReach } from './promise-graph.ts';
 
-/** The part of `Execution` that its waits use. */
+/**
+ * The part of `Execution` that its waits use. `isBehindLog`: the handler is still replaying stored operations. `canRestart`: it
+ * can be run again from the top now. `isSpoiled`: it must be replayed instead of continued in memory.
+ */
 interface Execution {
   readonly log: StepLog;
   readonly isBehindLog: boolean;
@@ -59,14 +68,20 @@ export class SignalWaits {
     this.#waits.add(wait);
   }
 
-  /** Call when the handler has started an operation. `logged` is set if an earlier run started it too. */
+  /**
+   * Call when the handler has started an operation. That shows that it has acted on the signal on trial, which is then no longer
+   * spare. `logged` is set if an earlier run started the operation too.
+   */
   noteStart({ kind, name }: StartedOperation, logged: LoggedOperation | undefined): void {
     if (this.#onTrial !== null) this.#spares.delete(this.#onTrial);
     if (kind !== 'signal' || logged === undefined || logged.state === 'void') return;
     for (const wait of this.#spares.keys()) if (wait.name === name) this.#spares.delete(wait);
   }
 
-  /** Whether the wait receives the entry that has ended it. If not, its signal is given back. `entry` is null for an error. */
+  /**
+   * Decides whether a wait receives the log entry that has ended it. If not, its signal is given back. `entry` is null for an
+   * error.
+   */
   accept(wait: StartedOperation, entry: EndedEntry | null): boolean {
     const reach = entry?.value !== undefined && this.#waits.has(wait) ? findReach(wait.promise) : null;
     // If the log continues, an earlier run has delivered the signal, and may have acted on it.
@@ -88,7 +103,10 @@ export class SignalWaits {
     return true;
   }
 
-  /** Call once the microtasks have run. Returns the wait that was on trial if the handler has to run again. */
+  /**
+   * Ends the current trial. Call once the microtasks have run. If another open wait needs the spare signal, the signal is taken
+   * back. Returns the wait that was on trial if the handler then has to run again, and otherwise null.
+   */
   endTrial(): StartedOperation | null {
     const tried = this.#onTrial;
     this.#onTrial = this.graph.onResolved = null;
@@ -99,9 +117,10 @@ export class SignalWaits {
   }
 
   /**
-   * Takes back the spare signals of this name, because a wait needs one. Returns null if the handler can continue. Otherwise it
-   * has to run again from the top: `after` that wait has begun, or `before`, if only a recorded run can tell whether the signals
-   * are spare.
+   * Takes back the spare signals of this name, because a new wait needs one. Returns null if the handler can continue. Otherwise
+   * the handler has to run again from the top, and the result says when: `after` the new wait has begun, or `before` it begins.
+   * `before` is used if this run's promises were not fully recorded, so that only a replay can tell whether the signals are
+   * spare.
    */
   reclaimSpares(name: string): 'before' | 'after' | null {
     const { canRestart } = this.#execution;
@@ -141,8 +160,8 @@ export class SignalWaits {
   }
 
   /**
-   * Gives a wait's signal back to the actor. Other waits with one of these demands are withdrawn, because a signal that passed
-   * through them would be overtaken by the next.
+   * Gives a wait's signal back to the actor. Other open waits for that name whose demand is in `demands` are withdrawn too.
+   * Otherwise each would receive and return the signal in turn, and a later signal could overtake it.
    */
   #giveBack(wait: StartedOperation, { value, isDirect }: EndedEntry, demands: readonly Demand[]): void {
     const lost = [...this.#waits]

@@ -1,6 +1,6 @@
 /**
- * Opens the operator key with which a caller signs an approval decision or a halt. A cluster accepts any key until its operators
- * are named, so a temporary key is the last resort.
+ * Opens the operator key with which a caller signs an approval decision or a halt. If no key exists, a temporary one is used,
+ * which works because a cluster accepts any key until it is configured with a list of operators.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,8 @@
 /**
  * Reads an agent's state from its stored parts, and turns a new state into the next part. The parts are a snapshot of the state's
- * JSON text, followed by text patches (see `StatePart`).
+ * JSON text, followed by text patches. A patch keeps the first `head` and the last `tail` characters of the previous text, and
+ * puts its own text between them. It can also keep a `middle` range of the previous text (`from` to `to`), which is inserted at
+ * the offset `at` of the patch's text.
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
@@ -61,8 +63,9 @@ function sharedEnds(a: string, b: string): { readonly head: number; readonly tai
 }
 
 /**
- * Finds a stretch of `old`, after `start`, that `changed` also contains, by probing with the middle of `old`. An example is the
- * unchanged history between a counter and an appended entry.
+ * Finds a range of `old`, after `start`, that also occurs in `changed`. It searches `changed` for `PROBE_CHARS` characters from
+ * the middle of `old`, and extends a match in both directions. This finds, for example, an unchanged history between a changed
+ * counter and an appended entry.
  */
 function sharedMiddle(old: string, start: number, changed: string): typeof NO_MIDDLE {
   let from = (start + old.length) >> 1;

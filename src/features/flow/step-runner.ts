@@ -1,6 +1,11 @@
 /**
- * Runs the steps (`ctx.step`) of one run of a handler: derives their idempotency keys, applies their retries, timeouts and budget
- * reservations, and stores their results.
+ * Runs the steps (`ctx.step`) of one run (one call) of a handler: derives their idempotency keys, applies their retries, timeouts
+ * and budget reservations, and stores their results.
+ *
+ * `execution` replays stored results and sends requests to the flow actor, and `publisher` handles what a step streams with
+ * `ctx.write`. A note is a journal record from which a message's timeline shows a step that is still running. A compensation is
+ * an undo step from `ctx.onAbort`. `payload.named` is false only for messages that started under an older record format, and
+ * `payload.repeat` is a salt that changes the keys after a retry from a given step.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
@@ -23,7 +28,8 @@ import { decodeValue, encodeValue, readableValue } from './values.ts';
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
 const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
-const NOTED_AFTER_MS = 1_000; // a quicker step appears in its timeline when it ends, and costs no further commit
+// A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and costs no further commit.
+const NOTED_AFTER_MS = 1_000;
 const NOTED_CHARS_MAX = 60_000;
 
 export type StepFunction = (step: Step) => unknown;
@@ -75,7 +81,7 @@ export class StepRunner {
   readonly results: { readonly step: string; readonly value: Json }[] = [];
   /** The number of steps whose function is running. */
   running = 0;
-  /** While a marker of `ctx.patched` is being stored, steps wait for this promise before they start. */
+  /** Set while the marker that `ctx.patched` writes to the step log is being stored. Steps wait for it before they start. */
   barrier: Promise<unknown> | null = null;
   readonly #options: StepRunnerOptions;
   /** How many steps of each name and branch were started. */
@@ -114,7 +120,10 @@ export class StepRunner {
     return result;
   }
 
-  /** Resolves with whether the budgets allow the operation to start. If not, the operation is paused or has failed. */
+  /**
+   * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
+   * or failing the operation in the step log. In a cluster, a reservation must also be confirmed against those of other nodes.
+   */
   async admit(operation: Operation, reserve?: Spend): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
@@ -184,6 +193,10 @@ export class StepRunner {
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
+  /**
+   * Runs one attempt of a step, and sends its result, its error or a pause before the next attempt to the actor. If an earlier
+   * run has a result whose commit was not confirmed (`unstored`), that result is sent again and the step does not run.
+   */
   async #attempt(plan: StepPlan, operation: Operation, logged: LoggedOperation | undefined): Promise<void> {
     const { execution, publisher } = this.#options;
     const environment = this.#options.environment();
@@ -245,6 +258,7 @@ export class StepRunner {
     });
   }
 
+  /** Calls the step's function within its scope, tracing span and time limit. */
   #call({ name, run, idempotencyKey, timeoutMs }: StepPlan, environment: RunEnvironment, output: StepOutput): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;

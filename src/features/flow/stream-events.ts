@@ -40,15 +40,21 @@ export type StreamEvent<T = unknown> = ChunkEvent<T> | DiscardEvent | EndEvent;
 
 /** The options of `stream`. */
 export interface StreamOptions {
-  /** The `cursor` of the last event that the reader has. Default: it reads from the start. */
+  /** The `cursor` of the last event that the reader has received. Default: it reads from the start. */
   readonly after?: string | undefined;
-  /** The agent whose stream to read, if several receive the message. Default: the one that offers its contract, or the only one. */
+  /**
+   * The agent whose stream to read, if several receive the message. Default: the agent that can be called with the message's
+   * contract, or the only receiver.
+   */
   readonly agent?: string | undefined;
   /** Ends the reading with the signal's reason. The message continues. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The stream of a message. Each iteration and each method reads it anew, and only as fast as its caller. */
+/**
+ * The stream of a message. Each iteration and each method call reads the stream from the start again, and only as fast as the
+ * caller consumes it.
+ */
 export interface MessageStream<T = unknown> extends AsyncIterable<StreamEvent<T>> {
   /** Waits for the end, and returns the chunks that were not discarded. Rejects like `result` if the message did not complete. */
   chunks(): Promise<T[]>;
