@@ -3,7 +3,7 @@
  * signal wait or call. Usually that is the next position. But if parallel code does I/O outside steps, it can start its
  * operations in a different order in each run. So each operation is stored with a label (`branch`) that identifies it:
  *
- * - `2.0`: the operation is in element 2 of one `Promise.all`, and in element 0 of another that is nested with it.
+ * - `2.0`: the operation is in element 2 of a `Promise.all`, which is itself in element 0 of an outer one.
  * - `?3`: the operation began after such I/O, in code that the stack trace does not connect to the handler (`isHidden`). It is
  * the fourth operation with its name.
  * - `+3`: it is the fourth operation with its name, and follows an operation with a `?` label.

@@ -38,7 +38,7 @@ const INLINE_KEYS_MAX = 1000;
 type Fields = Readonly<Record<string, Json>>;
 type ContractKeys = Pick<Contract, 'orderingKey' | 'idempotency' | 'user' | 'risk'>;
 
-/** A value to store. `what` describes it in errors. The fields that its contract uses as keys stay inline. */
+/** A value to store, with a phrase that names it in error messages. The fields that its contract uses as keys stay inline. */
 interface Payload {
   readonly value: Json;
   readonly what: string;

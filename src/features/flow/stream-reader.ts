@@ -1,6 +1,10 @@
 /**
  * Reads the stream that a message's handler writes with `ctx.write`, page by page. It goes through a `MessageAccess`, so it works
  * for an embedded flow, a cluster and a remote client.
+ *
+ * A stream is stored as numbered batches of entries. A `MessagePart` is the state of the message at one agent. Its `isComplete`
+ * is false while it only points to another partition. The `part` of an event is unrelated: it identifies the step that wrote the
+ * chunk.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -56,7 +60,9 @@ async function* readEvents(
     let part = choosePart(id, await access.parts(id), agent);
     if (after !== undefined && part.isComplete && first > (part.batches ?? 0))
       throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
-    // `last` is the last batch read. `checked` is its value when the message's state was last looked up after an empty page.
+    // `last` is the number of the last batch that was read. An empty page means that the message may have ended, so its state is
+    // looked up, and `checked` remembers `last`. If the message has ended but its remaining batches are missing twice in a row,
+    // the stream has expired.
     for (let [last, checked] = [first - 1, -1]; ;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
@@ -84,6 +90,9 @@ async function* readEvents(
   }
 }
 
+/**
+ * Picks the agent whose stream to read: the named one, else the one that can be called with the contract, else the only receiver.
+ */
 function choosePart(id: string, parts: readonly MessagePart[], agent: string | undefined): MessagePart {
   if (parts.length === 0) throw unknownMessage(id);
   const part = parts.find((one) => (agent === undefined ? one.isOffered || parts.length === 1 : one.agent === agent));

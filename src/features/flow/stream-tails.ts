@@ -1,6 +1,7 @@
 /**
- * Serves reads of the message streams (`ctx.write`) of one flow. For each stream that has readers, a tail caches the newest
- * batches from the commits, so that a live reader costs no query. Readers that are further behind read from the store.
+ * Serves reads of the streams that a flow's handlers write with `ctx.write`. A stream is stored as numbered batches of chunks.
+ * For each stream that has readers, an in-memory *tail* caches the newest batches as they are committed, so that a live reader
+ * costs no query. Readers that are further behind read from the store.
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
@@ -59,6 +60,10 @@ export class StreamTails {
     return null;
   }
 
+  /**
+   * Adds committed batches to their tails. Drops a tail when its message has ended or it is unused, and all tails when the actor
+   * was reloaded (`loaded`).
+   */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (this.#tails.size === 0) return;
     if (loaded) for (const key of this.#tails.keys()) this.#drop(key);

@@ -1,7 +1,8 @@
 /**
- * Sends the chunks, status and attributes that a handler publishes to the flow actor: in order, in batches, and exactly once.
- * There is one writer for each item (a message at an agent). It outlives a run and repeats a write whose commit has failed, so
- * that a finished step need not run again for its chunks.
+ * Sends what a handler publishes (stream chunks from `ctx.write`, its status and its attributes) to the flow actor: in order, in
+ * batches, and exactly once. There is one writer for each item (a message at an agent). A writer lasts longer than one call of
+ * the handler, and repeats a write whose commit has failed. A finished step therefore never has to run again only because its
+ * chunks were lost.
  */
 import { backoffMs } from '../../core/structures/retry.ts';
 import type { Attributes, StreamWrite } from './core/index.ts';
@@ -11,14 +12,18 @@ import { unrecorded } from './promise-graph.ts';
 
 const BUFFER_CHARS_MAX = 256 * 1024; // above this, `write` makes its caller wait
 const BATCH_CHARS_MAX = 60_000; // a chunk that is larger than this is sent alone, as a blob
-/** The first batches are sent at once. After them, a pause between batches lets one record hold several tokens. */
+/** This many batches are sent without a pause. Later batches are `PAUSE_MS` apart, so that one record holds several chunks. */
 const EAGER_BATCHES = 4;
 const PAUSE_MS = 40;
 /** With many streams the pause grows, so that together they write at most this often. */
 const BATCHES_PER_SECOND_MAX = 2_500;
 const [RETRY_MS, RETRY_MS_MAX] = [50, 2_000];
 
-/** One thing that a handler has published. `entry` is the JSON text of a `StreamEntry`, and `part` becomes a `wrote` entry. */
+/**
+ * One thing that a handler has published. `entry` is the JSON text of a chunk, or of an instruction to discard chunks. `part` is
+ * recorded in the step log, so that a replay skips the write: it has the position of the operation that the write belongs to, and
+ * the number of writes so far (null if they are discarded).
+ */
 export interface Published {
   readonly entry?: string;
   readonly status?: string;

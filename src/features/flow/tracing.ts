@@ -1,6 +1,7 @@
 /**
- * The spans of a flow: one for each input, for each run of a handler, and for each step that really runs. Names and attributes
- * follow OpenTelemetry's messaging and GenAI conventions, and never include the data of a message.
+ * The OpenTelemetry spans of a flow: one for each input, for each run (call) of a handler, and for each step that is executed
+ * instead of replayed. Names and attributes follow OpenTelemetry's messaging and GenAI conventions, and never include the data of
+ * a message.
  */
 import { type Attributes, failWith, type Span, startSpan } from '../../platform/tracing/spans.ts';
 import { packTrace, type TraceContext, unpackTrace } from '../../core/ports/trace-context.ts';
@@ -38,8 +39,8 @@ export function traceSend<R extends { readonly id: string }>(
 /** The span of one run of a handler. */
 export class RunTrace {
   /**
-   * The packed trace context that the actor stores as the parent of the run's messages. Undefined if they can keep the context of
-   * the run's own message.
+   * This span's trace context as a string. The actor stores it as the parent of the messages that the run emits or calls.
+   * Undefined if those messages can keep the trace context of the message being handled.
    */
   readonly packed: string | undefined;
   readonly #span: Span;
@@ -105,7 +106,10 @@ export class RunTrace {
     }
   }
 
-  /** Runs the function of a step in a span of its own. A worker starts steps outside the run's asynchronous context. */
+  /**
+   * Runs the function of a step in its own span. The parent is passed explicitly, because a remote worker starts steps outside
+   * the run's asynchronous context.
+   */
   step(name: string, run: () => unknown): unknown {
     const span = this.#span.isRecording ? startSpan(`step ${name}`, 'internal', this.#span.context) : null;
     return span === null ? this.#span.activate(run) : this.#step(span, name, run);
@@ -123,7 +127,7 @@ export class RunTrace {
     }
   }
 
-  /** Usage is summed on the run's span only, so that a backend counts it once. */
+  /** Adds token usage and cost to the run's span. Step spans do not get them, so that a tracing backend counts them once. */
   spend({ tokens, usd, inputTokens, outputTokens, model, provider }: SpendReport): void {
     if (!this.#span.isRecording) return;
     const amounts = {

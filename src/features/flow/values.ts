@@ -84,6 +84,7 @@ function isError(value: unknown): value is Error {
   return value instanceof Error || types.isNativeError(value);
 }
 
+/** Registers a binary type with the serializer, stored as base64. */
 function addBytes(name: string, isApplicable: (value: unknown) => boolean, fromBytes: (bytes: Uint8Array) => unknown): void {
   const serialize = (value: unknown): string => Buffer.from(value as Uint8Array).toString('base64');
   const deserialize = (text: string): unknown => fromBytes(new Uint8Array(Buffer.from(text, 'base64')));

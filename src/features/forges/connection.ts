@@ -13,13 +13,15 @@ const HOUR_MS = 3_600_000;
  * The first pause after a rate limit response that names no time. GitHub asks for at least a minute, and then exponentially more.
  */
 const PAUSE_MS = 60_000;
+/** The fraction of a service's hourly rate limit that polling may use. */
 const HOURLY_SHARE_MAX = 0.08;
 const LOG_CHARACTERS_MAX = 6000;
 const PAGES_MAX = 2000;
 const GONE = [404, 410];
 /**
- * The infixes of the `x-ratelimit-*` headers, each with the remaining amount that counts as exhausted. A Linear query costs up to
- * 10,000 points.
+ * The quotas that the services report in the headers `x-ratelimit-<quota>remaining` and `x-ratelimit-<quota>reset`. The value is
+ * the remaining amount at or below which the quota counts as exhausted. It is 10,000 for Linear's complexity points, because one
+ * query can cost that much.
  */
 const QUOTAS = { '': 0, 'requests-': 0, 'endpoint-requests-': 0, 'complexity-': 10_000 };
 
@@ -117,6 +119,7 @@ export class Connection {
     this.#hourlyShares.set(list, hourlyShare);
   }
 
+  /** The poll interval at which all recorded polls together use `HOURLY_SHARE_MAX` of the hourly rate limit. */
   minimumIntervalMs(): number {
     const share = [...this.#hourlyShares.values()].reduce((sum, each) => sum + each, 0);
     return Math.round((share / HOURLY_SHARE_MAX) * HOUR_MS);
@@ -145,6 +148,10 @@ export class Connection {
     return this.#classify({ status, headers, text, json: parseJson(text) });
   }
 
+  /**
+   * Sends a request and follows its redirects. The token only goes to the first origin, and only a log download may be redirected
+   * to another.
+   */
   async #follow(first: URL, init: RequestInit, token: string, isLog: boolean): Promise<Response> {
     let url = first;
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
@@ -161,6 +168,7 @@ export class Connection {
     throw this.error('unavailable', `redirects more than ${REDIRECTS_MAX} times`);
   }
 
+  /** Throws for a rate limit, a bad token or an outage, and pauses further requests if the service asks for that. */
   #classify(reply: Reply): Reply {
     const { status, headers, json } = reply;
     this.serverTimeMs = Date.parse(headers.get('date') ?? '') || Date.now();

@@ -67,8 +67,9 @@ export class GiteaApi {
   }
 
   /**
-   * Every item of a list. `field` names the array in a response that is an object. Gitea removes hidden items after paging, so a short
-   * page need not be the last; a list with `hasGaps` also lacks a total, and ends with an empty page.
+   * Reads every item of a paged list. `field` names the array if the response is an object. With `isOptional`, a 404 is an empty
+   * list. Gitea removes hidden items after paging, so a short page need not be the last, and the total in a header decides. Set
+   * `hasGaps` for a list that has no such total: it is read until a page is empty.
    */
   async list<T>(path: string, options: { field?: string; hasGaps?: boolean; isOptional?: boolean } = {}): Promise<T[]> {
     const size = (this.#pageSize ??= await this.#readPageSize());
@@ -96,7 +97,8 @@ export class GiteaApi {
   }
 
   /**
-   * The comments of an issue or a pull request. Those that Skein wrote have the `key` from their marker. This list is not paged.
+   * The comments of an issue or a pull request. A comment that Skein wrote starts with a hidden marker, and `key` is the name in
+   * that marker. It is undefined for other comments. This list is not paged.
    */
   async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
     const account = await this.account();
@@ -109,8 +111,8 @@ export class GiteaApi {
   }
 
   /**
-   * Reads which texts of an issue were edited. Only a web route shows this, and it takes no token. Call it after reading the
-   * texts, so that no edit is missed.
+   * Reads which of an issue's description and comments were edited. Only a route of the web interface shows this, and it accepts
+   * no token. Call this after reading the texts, so that no edit is missed.
    */
   async edits(number: number): Promise<Edits> {
     const url = `${this.#server}/${this.repository}/issues/${number}/content-history/overview`;
@@ -120,8 +122,8 @@ export class GiteaApi {
   }
 
   /**
-   * The accounts that may have edited a description. The API does not show whether it was edited, so without `edits` this is
-   * every account with write access.
+   * The accounts that may have edited an issue's description. If `edits` is known, that is nobody or one unknown account.
+   * Otherwise the API does not show whether it was edited, so this returns every other account with write access.
    */
   async descriptionEditors(edits: Edits): Promise<string[]> {
     if (edits !== null) return edits.has(0) ? [''] : [];
@@ -153,8 +155,8 @@ export function authorAccount({ user, original_author = '' }: Pick<GiteaText, 'u
 }
 
 /**
- * Converts a comment. An edited one gets an unknown author too, because anyone with write access can edit it and Gitea does not
- * reveal who did.
+ * Converts a comment. An edited comment also gets an unknown author, because anyone with write access can edit it and Gitea does
+ * not reveal who did.
  */
 export function toComment(text: GiteaText, edits: Edits): Comment {
   const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];

@@ -1,4 +1,8 @@
-/** Implements `Tracker` for Gitea: the issues of a repository that have a given label are its tickets. */
+/**
+ * Implements `Tracker` for Gitea: the issues of a repository that have a given label are its tickets. `versions` returns a hash
+ * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden `key`, by which they are
+ * updated instead of repeated.
+ */
 import { authorAccount, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
 import { markComment, normalize } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';
@@ -30,6 +34,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     const events = await api.list<TimelineEvent>(`${path}/timeline`, { hasGaps: true });
     // The list is missing in a repository that has dependencies switched off.
     const dependencies = await api.list<Issue>(`${path}/dependencies`, { isOptional: true });
+    // A label event has the body `1` if the label was added.
     const labelled = events.findLast((event) => event.type === 'label' && event.body === '1' && isLabel(event.label));
     const comments = issue.comments === 0 ? [] : await api.othersComments(issue.number);
     const edits = await api.edits(issue.number);
@@ -52,6 +57,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     };
   }
 
+  // Gitea's list does not show every change, so the cache rereads tickets. Blocked tickets (`isWaiting`) are reread more often.
   const cache = new VersionCache<Issue>(
     ({ title, body, comments }) => [title, body, comments],
     async (issue) => {
@@ -67,7 +73,8 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
 
   return {
     async versions() {
-      // Gitea splits the filter at commas, and ignores it for an unknown label and for an organisation's.
+      // The label filter is only an optimization, and `isActive` checks again. Gitea splits the filter at commas, and ignores it
+      // if the label is unknown or belongs to an organisation.
       const filter = label.includes(',') ? '' : `&labels=${encodeURIComponent(label)}`;
       const issues = await api.list<Issue>(`/issues?state=open&type=issues${filter}`);
       const versions = await cache.poll(issues.filter(isActive), api.connection.serverTimeMs);

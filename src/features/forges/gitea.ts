@@ -1,5 +1,7 @@
 /**
  * The `ForgeClient` for Gitea: polls, reads, publishes and merges the pull requests of one repository, and fetches their CI logs.
+ * A poll (`versions`) returns a hash for each pull request that changes when it does. Gitea's list does not show every change, so
+ * a `VersionCache` rereads pull requests, and more often those marked `isWaiting`.
  */
 import { type Connection, describeBody } from './connection.ts';
 import { authorAccount, GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
@@ -59,6 +61,8 @@ export function openGitea(connection: Connection, server: string, repository: st
   const listOpen = (): Promise<Pull[]> => api.list('/pulls?state=open&sort=oldest');
   const isFromFork = ({ head, base }: Pull): boolean => head.repo_id !== base.repo_id;
 
+  // Whether a pull request conflicts with its base, or null if that is not known yet. It only counts as conflicting once the same
+  // commits have been unmergeable for `CONFLICT_CHECK_MS`.
   function hasConflict({ number, state, mergeable, draft, merge_base, head, base }: Pull): boolean | null {
     // A draft is never mergeable, and a branch that contains its base cannot conflict.
     if (mergeable || draft || state !== 'open' || merge_base === base.sha) {
@@ -86,14 +90,16 @@ export function openGitea(connection: Connection, server: string, repository: st
     for (const each of await api.list<Review>(`/pulls/${number}/reviews`)) {
       const review = REVIEW_STATES[each.state];
       if (review === undefined) continue;
-      // `submitted_at` is when the review was started. `updated_at` is when it was submitted, until a dismissal changes it.
+      // Despite its name, `submitted_at` is when the review was started. `updated_at` is when it was submitted, unless the review
+      // was dismissed later.
       const at = Date.parse(each.dismissed ? each.submitted_at : each.updated_at);
       const lines = each.comments_count === 0 ? [] : await api.get<LineComment[]>(`/pulls/${number}/reviews/${each.id}/comments`);
       for (const line of lines.toSorted((a, b) => a.id - b.id)) {
         const place = { path: line.path, line: line.position || line.original_position };
         texts.push([line, { ...place, at: Math.max(at, Date.parse(line.created_at)) }]);
       }
-      // Editing a review changes only its copy in the timeline. This is the text as it was submitted, so it has no editors.
+      // Editing a review changes only its copy in the issue's timeline. This API returns the text as it was submitted, so no
+      // editor is listed.
       texts.push([
         each,
         { id: `review-${each.id}`, authors: [authorAccount(each)], at, review: each.dismissed ? 'commented' : review },

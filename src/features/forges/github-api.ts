@@ -1,6 +1,7 @@
 /**
  * A client for one repository on GitHub, with the logic that its issues and pull requests share. Reads use GraphQL, and writes
- * use REST. A version is a hash that changes whenever an issue or pull request does, so that a poller knows what to read again.
+ * use REST. A version is a hash that changes whenever an issue or pull request does, so that a poller knows what to read again. A
+ * `List` describes a paged GraphQL field as `[field, arguments, selection]`, and `select` turns it into query text.
  */
 import { type Connection, graphqlErrors, type Reply } from './connection.ts';
 import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
@@ -128,8 +129,9 @@ export class GitHubApi {
   }
 
   /**
-   * Lists the open issues or pull requests with their versions. A page costs one rate limit point as long as `selection` has at
-   * most one list. `relevant` picks what a version covers, with the time of its latest change.
+   * Lists the open issues or pull requests, each with its version. `key` names this poll in the accounting of the rate limit. A
+   * page costs one rate limit point as long as `selection` has at most one nested list. `relevant` returns the part of a node
+   * that its version is computed from, with the time of that part's latest change.
    */
   async poll<Node extends { readonly updatedAt: string }>(
     key: string,
@@ -150,8 +152,8 @@ export class GitHubApi {
       throw error;
     });
     this.connection.recordPoll(key, total);
-    // Timestamps have whole seconds. A very recent change therefore gets a provisional version that changes once more, in case
-    // another change followed within the same second.
+    // Timestamps have whole seconds, so a second change within the same second could go unnoticed. The version therefore includes
+    // whether the change is very recent, which makes it change once more at a later poll.
     return nodes.map((node) => {
       const content = relevant(node);
       return [node, digest([content, listedAtMs! - Date.parse(content.updatedAt) < TIMESTAMP_RESOLUTION_MS])];
@@ -184,7 +186,10 @@ export function actorAccount(actor: Actor): string {
   return actor.__typename === 'Bot' && !login.endsWith('[bot]') ? `${login}[bot]` : login;
 }
 
-/** The key in a comment's marker if Skein wrote the comment, and otherwise undefined. */
+/**
+ * Skein starts each of its comments with a hidden marker that has a key. Returns that key if Skein wrote the comment, and
+ * otherwise undefined.
+ */
 export function ownKey({ viewerDidAuthor, body }: Pick<GitHubText, 'viewerDidAuthor' | 'body'>): string | undefined {
   return viewerDidAuthor ? commentKey(body) : undefined;
 }

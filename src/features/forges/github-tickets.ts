@@ -1,4 +1,8 @@
-/** Implements `Tracker` for GitHub: the issues of a repository that have a given label are its tickets. */
+/**
+ * Implements `Tracker` for GitHub: the issues of a repository that have a given label are its tickets. `versions` returns a hash
+ * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden key (`ownKey`), by which they
+ * are updated instead of repeated. A `List` describes a paged GraphQL field, and `api.all` fetches its remaining pages.
+ */
 import {
   actorAccount,
   ACTOR,
@@ -119,8 +123,9 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
 }
 
 /**
- * Removes Skein's own comments from a polled issue, so that they do not change its version. They also change `updatedAt`, so that
- * is recomputed, unless the timeline is too long to show all other changes.
+ * Removes Skein's own comments from a polled issue, so that they do not change its version. Those comments also change
+ * `updatedAt`, so it is recomputed from the other changes. An issue whose timeline was not fetched completely is returned
+ * unchanged.
  */
 function withoutOwnComments(issue: Polled): Polled {
   const { nodes, pageInfo } = issue.timelineItems;

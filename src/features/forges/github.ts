@@ -1,6 +1,7 @@
 /**
  * The `ForgeClient` for GitHub: polls, reads, publishes and merges the pull requests of one repository, and fetches their CI
- * logs.
+ * logs. A poll (`versions`) returns a hash for each pull request that changes when it does. A `List` describes a paged GraphQL
+ * field, and `api.all` fetches its remaining pages. `ownKey` is defined only for comments that Skein wrote.
  */
 import { type Connection, describeBody } from './connection.ts';
 import { COMMENTS, GitHubApi, type GitHubText, type OctokitPackage, ownKey, TEXT, toComment } from './github-api.ts';

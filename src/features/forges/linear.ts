@@ -1,4 +1,8 @@
-/** Implements `Tracker` for Linear: the issues of one team that have a given label are its tickets. */
+/**
+ * Implements `Tracker` for Linear: the issues of one team that have a given label are its tickets. `versions` returns a hash for
+ * each ticket, which tells a poller when to read it again. Each of Skein's comments has a key, by which it is updated instead of
+ * repeated. A `List` describes a paged GraphQL field as `[field, arguments, selection]`.
+ */
 import { randomUUID } from 'node:crypto';
 import { type Connection, graphqlErrors } from './connection.ts';
 import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
@@ -12,9 +16,7 @@ import type { ServiceClient, Tracker } from './types.ts';
 const OWN_ID_PREFIX = '5ce19c0d-e5ce-';
 const CLOSED_STATES = ['completed', 'canceled', 'duplicate'];
 const WRITES_REMEMBERED_MAX = 5000;
-/**
- * How many recent comments a poll fetches: enough for Skein's status comment, its question to a person, and one by someone else.
- */
+/** How many recent comments a poll fetches. Skein writes two (a status and a question), so three include one by someone else. */
 const COMMENTS_POLLED = 3;
 
 const USER = '{ email app isMe }';
@@ -28,7 +30,10 @@ const HISTORY: List = [
 ];
 const RELATION = 'type issue { identifier trashed state { type } }';
 const RELATIONS: List = ['inverseRelations', 'first: 50', RELATION];
-/** Linear charges for the nodes that a query may return, so these pages are small, and only blocked issues get relations. */
+/**
+ * The two queries of a poll. Linear charges for the number of nodes that a query could return, so nested pages are small, and
+ * relations are only fetched for blocked issues.
+ */
 const POLLED: List = [
   'issues',
   'first: 250, filter: $filter',
@@ -91,8 +96,8 @@ export function linearTickets(
 ): Tracker & ServiceClient {
   const client = new sdk.LinearGraphQLClient(url, { fetch: connection.fetch });
   /**
-   * By comment id: a hash of the text that was sent and the text that came back. Linear rewrites Markdown, so that is the only
-   * way to recognise an unchanged comment.
+   * By comment id: a hash of the text that Skein sent together with the text that Linear stored. Linear rewrites Markdown, so
+   * comparing the two texts directly would not recognise an unchanged comment.
    */
   const writes = new Map<string, string>();
   let isTeamKnown = false;
@@ -187,7 +192,7 @@ export function linearTickets(
         ...(change.toTitle !== null || change.updatedDescription === true ? [actionAccount(change)] : []),
         ...(change.descriptionUpdatedBy ?? []).map(userAccount),
       ]);
-      // The labels that an issue was created with are not in its history.
+      // The labels that an issue was created with are not in its history, so fall back to the issue's creator.
       const labelled = history.findLast(({ addedLabelIds }) => labels.some((each) => addedLabelIds?.includes(each.id))) ?? issue;
       return {
         id,
@@ -235,8 +240,8 @@ export function linearTickets(
 }
 
 /**
- * What a polled issue's version covers: the issue and the latest comment that is not Skein's. If Skein's comments fill the page
- * they may hide another, so they count then.
+ * The data from which a polled issue's version is computed: the issue, and the latest comment that is not Skein's. If all fetched
+ * comments are Skein's and the page is full, another comment may be hidden behind them, so they are included instead.
  */
 function withoutOwnComments({ comments: { nodes }, ...issue }: Issue): unknown {
   const other = nodes.find((each) => each?.id.startsWith(OWN_ID_PREFIX) === false);

@@ -10,6 +10,10 @@ import { ForgeError } from '../../core/ports/forge-error.ts';
  * person adds.
  */
 const TITLE_CHARACTERS_MAX = 220;
+/**
+ * Matches Skein's part of a description. It captures the hash of the text as Skein wrote it, Skein's title in base64url, and the
+ * current text between the markers.
+ */
 const BLOCK = /<!-- skein:begin ([0-9a-f]+) ([\w-]*) -->((?:(?!<!-- skein:begin ).)*?)<!-- skein:end -->/s;
 /** Matches only at the very start, so that a quotation of the comment does not match. */
 const COMMENT_MARKER = /^<!-- skein:comment ([A-Za-z0-9-]+) -->/;
@@ -21,8 +25,8 @@ export interface Description {
 
 /**
  * Merges a new draft into a pull request's title and body. Skein's text is between two markers, and what people wrote around it
- * is kept. If they edited between the markers, their version is kept below the new text. Their additions to the title are kept,
- * and a title that they rewrote is left alone.
+ * is kept. If people edited the text between the markers, their version is kept below the new text. In the title, only Skein's
+ * previous title is replaced, so additions are kept and a completely rewritten title is left alone.
  */
 export function mergeDescription(existing: Description | null, draft: Description): Description {
   const characters = Array.from(draft.title.toWellFormed().replace(/\s+/g, ' ').trim());

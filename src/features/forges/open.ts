@@ -37,7 +37,8 @@ export async function openForge(options: {
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
-  // GitHub's usual variables hold a token for github.com, which a clone from another host must not receive.
+  // `GITHUB_TOKEN` and `GH_TOKEN` normally hold a token for github.com. Do not send it to another host that only the git remote
+  // names.
   const isUsualHost = /^github\.com$|\.ghe\.com$/.test(hostname) || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
   variables.push(...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []));
   const connection = connect(`${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`, env, variables, (token) => `token ${token}`);

@@ -45,7 +45,7 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
       const created = await writer.create({ ...mergeDescription(null, draft), head, base });
       return { number: created.number, url: created.html_url, isNew: true };
     } catch (error) {
-      // An earlier request, whose response was lost, may have finished in between.
+      // An earlier request to create the pull request, whose response was lost, may have succeeded meanwhile.
       if (error instanceof ForgeError && error.code === 'refused') existing = await find();
       if (existing === undefined) throw error;
     }

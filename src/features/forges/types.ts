@@ -29,7 +29,7 @@ export interface Ticket extends Authored {
   readonly id: string;
   readonly title: string;
   readonly url: string;
-  /** Whether it is open and has the label. */
+  /** Whether it is open and has the label that selects the tracker's tickets. */
   readonly isActive: boolean;
   /** The account that last added the label. */
   readonly labelledBy: string;
@@ -44,13 +44,16 @@ export interface Ticket extends Authored {
 /** A source of tickets. */
 export interface Tracker {
   /**
-   * A version for each active ticket, by id: an opaque string that changes with the ticket, other people's comments and its open
-   * blockers.
+   * A version for each active ticket, by id. A version is an opaque string that changes when the ticket, other people's comments
+   * on it or its open blockers change.
    */
   versions(): Promise<ReadonlyMap<string, string>>;
   /** Reads a ticket. Returns null if it no longer exists. */
   read(id: string): Promise<Ticket | null>;
-  /** Creates or updates the ticket's one comment from Skein with this key. A key has letters, digits and hyphens. */
+  /**
+   * Creates a comment on the ticket, or updates the comment that Skein has already written with this `key`. A key has letters,
+   * digits and hyphens.
+   */
   comment(id: string, key: string, markdown: string): Promise<void>;
   /** Closes the ticket as completed, unless it is closed. */
   complete(id: string): Promise<void>;

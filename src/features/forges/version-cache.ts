@@ -1,7 +1,7 @@
 /**
- * Computes a version (a hash of the content) for each issue or pull request of a service, such as Gitea, whose lists do not show
- * every change. An item is read again when its entry in the list changes. Each poll also rereads, in rotation, a bounded number
- * of items that are waiting for something, such as CI, and a few of the others.
+ * Computes a version (a hash of the content) for each issue or pull request, for a service such as Gitea whose list responses do
+ * not show every change. An item is read in full when its entry in the list changes. To catch the other changes, each poll also
+ * rereads some items in rotation: more of those that are waiting for something, such as CI (`isWaiting`), and a few of the rest.
  */
 import { digest } from './markers.ts';
 
@@ -15,7 +15,7 @@ export interface Reading {
   /** Everything that the version covers. Null if the item has left the list. */
   readonly content: unknown;
   readonly isWaiting: boolean;
-  /** Numbers of other items whose arrival in the list, or departure from it, changes this one. */
+  /** The numbers of other items, such as blockers. This item is read again when one of them enters or leaves the list. */
   readonly dependsOn?: readonly number[];
 }
 
@@ -26,7 +26,10 @@ interface Listed {
 
 interface Entry extends Omit<Reading, 'content'> {
   readonly version: string | null;
-  /** A hash of the item's list entry. Null while that cannot be trusted to show the next change, which forces a reread. */
+  /**
+   * A hash of the item's entry in the list. Null forces a reread at the next poll. It is used if the item has left the list, or
+   * changed so recently that a further change could have the same timestamp.
+   */
   readonly stamp: string | null;
 }
 

@@ -8,8 +8,9 @@ import { durable, someSettings } from './durable.ts';
 import { sdk } from './sdk.ts';
 
 /**
- * Defines an agent that holds conversations, from the settings of a `ToolLoopAgent`. Each turn runs as with `durable`. The history is
- * the agent's state for each chat. Serve it with `chatHandler`.
+ * Defines an agent that holds conversations, from the settings of the AI SDK's `ToolLoopAgent`. In each turn, every model call
+ * and tool call is a stored step, as with `durable`. The agent keeps the history of each chat as its state. Serve it with
+ * `chatHandler`.
  *
  * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and there is no `price`.
  * @example

@@ -54,6 +54,7 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
   const calls = new DurableCalls('durable', ctx, options);
   checkArgument('durable', 'settings', settings, someSettings);
   const wrapped = new WeakSet<object>();
+  // The tool calls that the approval hook has allowed and that have not run yet.
   const authorized = new Set<string>();
   const once = <T>(value: T, wrap: (value: T) => T): T => {
     if (wrapped.has(value as object)) return value;
@@ -67,8 +68,8 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
     if (execute === undefined) return tool;
     const run = async (input: unknown, how: { toolCallId: string; abortSignal?: AbortSignal }): Promise<unknown> => {
       const call: ToolCall = { id: how.toolCallId, name, input, isDynamic: tool.type === 'dynamic' };
-      // Authorize the call here if the approval hook has not: the caller has replaced `toolApproval`, or another tool calls this
-      // one.
+      // Authorize the call here if the approval hook has not done so. That happens if the caller has replaced `toolApproval`, or
+      // if another tool calls this tool.
       if (!authorized.delete(call.id + name)) {
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
@@ -80,6 +81,8 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
     return { ...tool, execute: run } as ToolSet[string];
   };
 
+  // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets Skein decide and wait for a
+  // person. `not-applicable` tells the SDK to run the tool without asking again.
   const wrapApproval =
     (own: ToolApproval): ToolApproval =>
     async (query: ApprovalQuery): Promise<ToolApprovalStatus> => {

@@ -1,4 +1,4 @@
-/** Has a model extract the lasting facts from a conversation, and learns them. */
+/** Uses a model to extract the lasting facts from a conversation, and stores them in the fleet's memory. */
 import type { LanguageModel, ModelMessage } from 'ai';
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
@@ -38,8 +38,8 @@ export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'model
 }
 
 /**
- * Extracts facts with one model call, which is a step under the budgets, and passes each to `ctx.learn`. A new value of a subject
- * ends the earlier one. Returns what it has learned.
+ * Extracts facts with one model call, and passes each new fact to `ctx.learn`. The call is a step and counts against the budgets.
+ * A new value for a subject, such as a new employer, supersedes the earlier value. Returns the facts that it has learned.
  *
  * @example
  * await learnFacts(ctx, `user: ${question}\nassistant: ${answer}`, { model, price });
@@ -55,7 +55,8 @@ export async function learnFacts(
   const transcript = typeof conversation === 'string' ? conversation : conversation.flatMap(transcriptLines).join('\n');
   if (transcript.trim() === '') return [];
   const { time } = ctx.message;
-  // Also recall without a query, because a new value of a fact often shares no word with the old one.
+  // Show the model what is already known. Recall once by similarity and once without a query, because a new value of a fact often
+  // shares no word with the old value.
   const related = await ctx.recall({ text: transcript.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: KNOWN_MAX });
   const known = new Map(
     [...related, ...(await ctx.recall({ limit: KNOWN_MAX }))].map(({ text, subject }) => [text, { text, subject }]),

@@ -1,6 +1,7 @@
 /**
  * Wraps an AI SDK model so that each call is a durable step. The step streams from the provider, and stores the whole response
- * without its request.
+ * without its request. `calls.model` runs the step, and `attempt.write` forwards output live to the stream of the message being
+ * handled.
  */
 import type { LanguageModel, wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -44,6 +45,7 @@ async function readWhole(model: Model, params: Params, attempt: ModelAttempt): P
   return output;
 }
 
+/** Streams a response, forwarding its text as it arrives, and assembles the same result that `doGenerate` would return. */
 async function readStream(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {
   const { stream } = await model.doStream(params);
   const content: Content[] = [];

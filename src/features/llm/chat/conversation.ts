@@ -1,6 +1,8 @@
 /**
- * One user's chat with a chat agent, as the HTTP handler sees it from outside the fleet. Each turn is one message of the fleet,
- * found by the chat's key in its attributes, and the answer is that message's stream.
+ * One user's chat with a chat agent, as the HTTP handler sees it from outside the fleet. Each turn (a user's message and its
+ * answer) is one message of the fleet. A chat's turns are found by the attribute `chat`, a hash of the agent's contract, the user
+ * and the chat id. The turn's stream has the user's text as a chunk of type `user`, followed by the answer. `messageId` is the id
+ * that the browser gave the user's message. A turn is open until it has completed, failed or been cancelled.
  */
 import { randomUUID } from 'node:crypto';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -46,8 +48,9 @@ export class Conversation {
   }
 
   /**
-   * Cancels the open turn, starts a new one and returns its id. For a repeated message it returns the id of the existing turn
-   * instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones.
+   * Cancels the open turn, starts a new one and returns its id. If the same message was already sent, it returns the id of that
+   * turn instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones. Turns that
+   * were stopped or failed are missing from the agent's history, so their summaries are sent along as `unfinished`.
    */
   async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
     const digest = sha256Hex(JSON.stringify([this.#key, messageId, text])).slice(0, 40);
@@ -171,8 +174,8 @@ export class Conversation {
     const parts = buildUiParts(chunks);
     if (state === 'completed') return null;
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
-    // Leave out a turn that failed without calling a tool. If the model rejected its text, for example as too long, every later
-    // turn would fail too.
+    // Leave out the text of a turn that failed without calling a tool. If the model rejected that text, for example as too long,
+    // every later turn would fail too.
     if (text === undefined || (state === 'failed' && !parts.some((part) => 'toolCallId' in part))) return identity;
     const ending = state === 'failed' ? '[This answer failed here.]' : '[The user stopped this answer here.]';
     return { ...identity, exchange: { text, answer: [...parts.flatMap(summarizePart), ending].join('\n') } };

@@ -1,4 +1,13 @@
-/** The HTTP routes of a chat, as a function from a Web `Request` to a `Response`. */
+/**
+ * The HTTP routes of a chat, as a function from a Web `Request` to a `Response`. A turn is one user message with its answer, and
+ * `turnResponse` streams the answer. Below the mount path:
+ *
+ *   POST /                    send a message, or decide an approval
+ *   GET  /<chat>/stream       resume the latest answer
+ *   GET  /<chat>/messages     the history
+ *   POST /<chat>/stop         cancel the latest turn
+ *   POST /<chat>/approvals    approve or reject a tool call
+ */
 import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
 import { COMMENT_CHARS_MAX } from '../../flow/approval-store.ts';
 import { type ChatFleet, Conversation, isOpen } from './conversation.ts';
@@ -13,8 +22,8 @@ const ROUTE = /\/([^/]+)\/(stream|messages|stop|approvals)\/?$/;
 /** The options of `chatHandler`. */
 export interface ChatHandlerOptions {
   /**
-   * Authenticates a request, and returns the id of its user. Anything but a non-empty string gives 401. A chat belongs to its user:
-   * another who names the same chat id gets a chat of their own.
+   * Authenticates a request, and returns the id of its user. Anything but a non-empty string gives the status 401. A chat belongs
+   * to its user, so another user who sends the same chat id gets a separate chat.
    */
   readonly user: (request: Request) => string | null | undefined | Promise<string | null | undefined>;
 }
@@ -94,7 +103,10 @@ async function route(request: Request, open: (chatId: unknown) => Conversation):
   return reply({ decided: true });
 }
 
-/** Handles a posted message. Only the last one in the body is used: the agent stores the history, so a page cannot forge it. */
+/**
+ * Handles a posted chat message. If the body has several messages, only the last is used. The agent stores the history itself, so
+ * a page cannot forge it.
+ */
 async function submit(conversation: Conversation, body: Fields): Promise<Response> {
   const { id, role, parts: given } = asObject(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
   if (!Array.isArray(given)) throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
