@@ -8,7 +8,7 @@ import { haltedState } from '../../core/protocol/halt-levels.ts';
 import { HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
 
 /**
- * The level of the halt: `frozen` pauses new work, `reducing` lets only work that reduces risk start, and `halted` stops
+ * The level of the halt: `frozen` pauses new work, `reducing` only starts activities that wind work down, and `halted` stops
  * everything. `partly halted` means that a halt covers only some of the flow's agents.
  */
 export type FlowHalt = 'frozen' | 'reducing' | 'halted' | 'partly halted';
