@@ -1,10 +1,14 @@
 /**
- * Encodes, decodes and merges snapshots. A snapshot contains the compacted prefixes of all logs of a memory scope. A replica
- * needs one when it lacks operations that a peer has compacted. It merges the snapshot with its own logs (see `compaction-merge.ts`)
- * into a new scope, which is built and stored beside the old one. The old scope stays in use until the new one replaces it.
+ * Encodes, decodes and merges snapshots. Compaction replaces the first `base` operations of a log with a `CompactedLog`, and a
+ * snapshot contains the `CompactedLog` of every log of a memory scope. A replica needs a snapshot when it lacks operations that a
+ * peer has compacted. The replica merges the snapshot with its own logs (see `compaction-merge.ts`) into a new `Scope`, which is
+ * built and stored beside the old one. The old scope stays in use until the new one replaces it.
  *
- *   snapshot   number of compacted logs · each: byte length and bytes (see `compaction.ts`) · number of entries · entries
- *   entry      8 bytes and a number: a log's id and its length, or a checksum of the compacted logs and `CHECKSUM`
+ * A snapshot has these bytes:
+ *   count, then for each compacted log     its byte length and its bytes (see `compaction.ts`)
+ *   count, then for each trailer entry     8 bytes and a number
+ *
+ * A trailer entry holds either a log's id and length, or the checksum of the compacted logs and the marker `CHECKSUM`.
  */
 import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
 import { initFromCompactedLog, type CompactedLog, compactedPrefix, parseCompactedLog, writeCompactedLog } from './compaction.ts';
@@ -14,10 +18,13 @@ import type { Log } from './log.ts';
 import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';
 
-export const PART_BYTES = 65_536; // written and read in half a millisecond
+export const PART_BYTES = 65_536; // a part of this size is written or read in half a millisecond
 const PIECE_BYTES = 16_384;
 const CHECKSUM = 2 ** 40; // marks the checksum entry; no log is this long
-/** The costs of folding an operation, adding a log and storing a log, in units of one folded operation. */
+/**
+ * Decoding and merging are generators that yield the cost of each step, so that the caller can pause between steps. These are the
+ * costs of folding an operation, adding a log and storing a log, in units of one folded operation.
+ */
 const [FOLD_COST, ADD_LOG_COST, STORE_COST] = [1, 200, 400];
 const NO_BYTES = new Uint8Array(0);
 
@@ -34,6 +41,7 @@ export class Snapshot {
     this.#pieces = encodePieces(scope);
   }
 
+  /** Returns the numbered part, which has at most `PART_BYTES` bytes. A request for an earlier part restarts the encoding. */
   part(number: number): { readonly bytes: Uint8Array; readonly last: boolean } {
     const from = number * PART_BYTES;
     if (from < this.#offset) [this.#pieces, this.#window, this.#offset] = [encodePieces(this.#scope), NO_BYTES, 0];
@@ -50,7 +58,8 @@ export class Snapshot {
 }
 
 function* encodePieces(scope: Scope): Generator<Uint8Array, void> {
-  // Sort the logs, so that the order is the same after a restart and a transfer can resume.
+  // Sort the logs by id (`low` and `high` are its halves), so that the order is the same after a restart and a transfer can
+  // resume.
   const compacted = scope.logs.filter(({ base }) => base > 0).toSorted((a, b) => a.low - b.low || a.high - b.high);
   let checksum: Uint8Array = new Uint8Array(8);
   yield numberBytes(compacted.length);
@@ -101,18 +110,21 @@ export function* readSnapshot(
 }
 
 export interface Merged {
-  /** `unchanged` means that the snapshot adds nothing, and `forged` that it contradicts a signature. */
+  /** `unchanged` means that the snapshot adds nothing. `forged` means that the snapshot contradicts an author's signature. */
   readonly outcome: 'merged' | 'unchanged' | 'forged';
-  /** Logs of which the peer compacted a different history. They are left unchanged. */
+  /** Logs for which the peer has a different history than this replica. The merge leaves them unchanged. */
   readonly forked: readonly LogName[];
   /** Whether the old scope or the snapshot contains a payload that may have been erased. */
   readonly erased: boolean;
 }
 
 /**
- * Fills the empty scope `into` with the merge of `older` and a snapshot, and yields the cost of each step. `older` may be written
- * between steps, but not compacted. If the outcome is `merged`, `into` is complete at the moment of return. `store` saves one
- * changed log of `into`.
+ * Merges the replica's current scope (`older`) and a snapshot (`compactedLogs`) into the empty scope `into`. It verifies the
+ * snapshot's logs, merges each with the local log of the same name, adds the local compacted logs that the snapshot lacks, folds
+ * them all, and finally copies the uncompacted operations of `older`.
+ *
+ * `older` may be written between steps, but not compacted. If the outcome is `merged`, `into` is complete at the moment of
+ * return. Each call of `store` saves one changed log of `into`.
  */
 export function* mergeSnapshot(
   compactedLogs: readonly CompactedLog[],
@@ -131,10 +143,12 @@ export function* mergeSnapshot(
     else accepted.push(compacted);
     yield compacted.rows.length * FOLD_COST;
   }
+  // `mark.length` is the number of compacted operations. If every local log is at least that long, nothing is new.
   if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return ended('unchanged');
   let erased = false;
   for (const compacted of accepted) {
     const [merged, log] = [mergeCompactedLog(compacted, older), older.log(compacted.name)];
+    // `stripped` lists the operations whose payload has been replaced by its hash.
     erased ||= log !== null && (dropsPayload(log, merged) || log.stripped.size > 0);
     if (initFromCompactedLog(merged, into) === null) return ended('forged');
     yield ADD_LOG_COST;
@@ -164,11 +178,15 @@ export function* mergeSnapshot(
   return ended('merged', erased || into.erasures > 0);
 }
 
+/** Copies the signed operations of `log` from position `start` on. Returns false if `into` rejects any of them. */
 function copySegments(log: Log, start: number, into: Scope, now: Millis): boolean {
   return log.segments(start, PIECE_BYTES).every((segment) => into.take(segment, now, true).ok);
 }
 
-/** Selects the compacted logs that the scope accepts: those of known or admitted authors, and those that such logs refer to. */
+/**
+ * Selects the compacted logs that the scope accepts: logs that it already has, logs that its `admits` option allows, and every
+ * log that an accepted log refers to (`named`).
+ */
 function admittedLogs(compactedLogs: readonly CompactedLog[], scope: Scope): ReadonlySet<CompactedLog> {
   const logKey = ({ author, epoch }: LogName): string => `${hex(author)}/${epoch}`;
   const byName = new Map(compactedLogs.map((compacted) => [logKey(compacted.name), compacted]));

@@ -9,6 +9,7 @@ export const LATE_INTERVALS = 3;
 export interface PeerState {
   readonly peer: string;
   readonly scope: string;
+  /** The result of the last sync. `detail` explains a failure, and is empty otherwise. */
   readonly outcome: SyncResult['outcome'];
   readonly detail: string;
   /** When the two replicas were last known to be equal, or 0 if never. */

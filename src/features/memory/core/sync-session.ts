@@ -1,10 +1,12 @@
 /**
  * One side of the sync protocol between two replicas of a memory, as binary messages for any transport that preserves message
- * boundaries. A session stores no operations and makes no access decisions. It can be dropped at any time, because a new one
+ * boundaries. A session stores no operations and makes no access decisions. It can be dropped at any time, because a new session
  * continues from what the scopes contain.
  *
- * Each scope is synced in an exchange. The replicas compare set-reconciliation sketches of their log heads, sent as a growing
- * number of cells, or frontiers, which list the length of every log (see `reconcile.ts`).
+ * Each scope is synced in an *exchange*, which starts by finding the logs that differ (see `reconcile.ts`). A log's *head*
+ * identifies the log and its signed length. A *sketch* summarizes a set, here the heads, as a sequence of *cells*. One cell shows
+ * whether two sets are equal, and more cells reveal which elements differ. The alternative to a sketch is a *frontier*, a plain
+ * list of the length of every log.
  *
  *   A ── heads: one sketch cell ─────────▶ B     if equal, B sends `ack` and the exchange ends
  *   A ◀── more ─────────────────────────── B     until B knows which logs differ; with few logs, B sends its frontier instead
@@ -14,9 +16,9 @@
  *   A ◀── response, last ───────────────── B
  *   A ── heads ──▶ B ── ack ──▶ A                equal: both sides report the result
  *
- * Some `ack` messages also carry a cell of the sketch of record states, as an audit. If it differs, equal operations have
- * produced different states. A side that lacks withheld payloads then requests them. Otherwise the affected logs are sent in
- * full, and a remaining difference is reported.
+ * An *audit* checks that equal logs have produced equal records. For that, some `ack` messages carry a cell of a second sketch,
+ * which summarizes the *states* of the records. If that cell differs, one side may have received operations without their
+ * payloads, and it requests those payloads. Otherwise the affected logs are sent in full, and a remaining difference is reported.
  *
  * Sketches are salted with a shared secret, which cannot change while a memory is open. Peers with different salts send a hash of
  * their frontier instead of a cell, request by frontier, and skip the audit.
@@ -53,30 +55,35 @@ const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...SCOPE_MESSAGE
 
 const CREDIT_BYTES = 131_072; // bytes in flight per peer and scope; encoding them takes about a millisecond
 const PIECE_BYTES = 12_288; // verified and applied in about a millisecond
-// Limits per received piece; a stored log of 64 KiB is one segment of up to 8,000 operations.
+// Limits on one received piece of a response. A segment is a signed range of one log. A stored log of 64 KiB is a single segment
+// of up to 8,000 operations.
 const PIECE = { segments: 64, operations: 16_384 };
 const REQUESTS_MAX = 8192; // per exchange, which allows a gigabyte
 const NAMES_MAX = 65_536;
 const NAME_BYTES_MAX = 512; // twice the longest scope name; bounded because names are kept in RAM
 const CELLS_FIRST = 16;
-// The cell count doubles up to here, then grows by a fifth, where surplus cells cost more than a round trip.
+// The number of requested cells doubles up to this count. Beyond it, the number grows by a fifth, because surplus cells would
+// cost more than another round trip.
 const CELLS_DOUBLED = 512;
 const FRONTIER_ENTRY_BYTES = 14;
 const STATE_CELLS = 1024; // decodes about 700 differing records; with more, all logs are requested
 const AUDIT_EVERY = 8; // one in this many syncs audits the states
 const EXCHANGE_TIMEOUT_MS: Millis = 10_000; // an exchange that is silent for this long has lost a message, and can be restarted
-const ECHO_BYTES = 4; // an `ack` echoes this much of the heads, so that a late one cannot confirm newer writes
+const ECHO_BYTES = 4; // an `ack` echoes this much of the heads, so that a late `ack` cannot confirm newer writes
 /**
- * The flags of a response: it is the last piece, more data remains, the sender's own request follows, and the receiver lacks
- * operations that the sender has compacted.
+ * The flag bits of a response:
+ * - `LAST`: this is the last piece of the response.
+ * - `MORE`: the credit ran out, and the sender has more operations.
+ * - `REQUEST_FOLLOWS`: the sender's own request comes next.
+ * - `COMPACTED`: the receiver lacks operations that the sender has compacted.
  */
 const [LAST, MORE, REQUEST_FOLLOWS, COMPACTED] = [1, 2, 4, 8];
 
 export interface SyncResult {
   readonly scope: string;
   /**
-   * `clean` means that at most one side had new operations, and `merged` that both had. The others are explained in `detail`, and
-   * are not connection failures.
+   * `clean` means that at most one side had new operations, and `merged` that both had. `refused` and `unequal` are explained in
+   * `detail`, and are not connection failures.
    */
   readonly outcome: 'clean' | 'merged' | 'refused' | 'unequal';
   /** A human-readable explanation. Empty if the replicas are equal. */
@@ -115,27 +122,31 @@ interface Exchange {
   head: Uint8Array | null;
   /** The cells of the peer's sketch received so far. */
   cells: Uint8Array;
-  /** The peer's first cell. `still` is true if it is the same as last time, so the peer has made no progress either. */
+  /** The first sketch cell in the peer's latest `heads` message. */
   theirs: Uint8Array | null;
+  /** Whether `theirs` is the same as in the previous `heads` message, which means that the peer has made no progress. */
   still: boolean;
-  /** The local sketch as it was when the peer first asked for more cells. Later cells must come from the same state. */
+  /** The local sketch as it was when the peer first asked for more cells. All later cells must come from this same sketch. */
   shown: Uint8Array | null;
   /** The log lengths that the compared heads represent. */
   lengths: Uint32Array;
-  /** The value of `received` at the last request. If the response adds nothing, `barren` is set. */
+  /** The value of `received` when the last request was sent. */
   before: number;
   requests: number;
   /** Requests whose last response has not arrived. */
   unanswered: number;
+  /** Whether the response to the last request added nothing. */
   barren: boolean;
   behind: boolean;
-  /** A request for the whole of logs whose segments failed verification. It is sent only once (`askedWhole`). */
+  /** A request for the complete logs of which a received segment failed verification. */
   whole: Uint8Array | null;
+  /** Whether `whole` has been sent. It is sent only once. */
   askedWhole: boolean;
+  /** Whether an audit has found different record states during this exchange. */
   audited: boolean;
-  /** Whether the states differ and the peer gets its turn to request data once this side's request is answered. */
+  /** Whether this side must send its `states` once its own request is answered, so that the peer can request data too. */
   turns: boolean;
-  /** Whether another sync was requested during this one. */
+  /** Whether another sync was requested during this exchange. If so, a new exchange starts when this one ends. */
   once: boolean;
   /** Reassembles a request that does not fit in one message. */
   fragments: Reassembly | null;
@@ -163,10 +174,11 @@ export class SyncSession {
   #changed = new Set<string>();
 
   /**
-   * `scopes` returns null both for an unknown scope and for one that this peer may not have, so the peer cannot tell them apart.
+   * `scopes` looks up a scope by name. It returns null both for an unknown scope and for a scope that this peer may not have, so
+   * the peer cannot tell the two cases apart.
    *
    * - `ordered`: whether the transport is reliable and ordered. If not, every message names its scope in full.
-   * - `looks`: roughly how many records one call may examine. `searching` tells when work remains.
+   * - `looks`: roughly how many records one call may examine during an audit. `searching` tells when work remains.
    * - `salt`: a fingerprint of the secret that salts the sketches.
    */
   constructor(
@@ -288,6 +300,7 @@ export class SyncSession {
     this.#out = begun.flatMap((name) => this.sync(name, now));
   }
 
+  /** Advances a scope's exchange by one message. Returns the description of a protocol violation, or null. */
   #onScopeMessage(name: string, type: (typeof SCOPE_MESSAGES)[number], reader: ByteReader, now: Millis): string | null {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
@@ -343,6 +356,7 @@ export class SyncSession {
           return null;
         }
         const payloadRequest = this.#missingPayloadRequest(name, scope);
+        // `held` lists the operations that this replica has but cannot apply yet.
         const missing = scope.held().length > 0;
         exchange.turns = !exchange.audited && missing;
         if (payloadRequest !== null) this.#request(name, exchange, payloadRequest);
@@ -354,6 +368,7 @@ export class SyncSession {
     }
   }
 
+  /** Runs the search for differing logs until this call's budget is spent. A finished search returns the request to send. */
   #continueSearch(name: string, exchange: Exchange, search: Generator<number, Uint8Array>): void {
     exchange.search = search;
     for (let left = this.#searchBudget; left > 0;) {
@@ -369,11 +384,13 @@ export class SyncSession {
   /** Compares the peer's heads with the local ones, and then acknowledges, requests operations or asks for more cells. */
   #compare(name: string, scope: Scope, exchange: Exchange): void {
     const compared = this.#isSaltShared ? compareHeads(scope, exchange.cells) : compareUnsalted(scope, exchange.cells);
+    // End the exchange if the heads are equal, or if neither side made progress in the last round.
     if ((compared.ok && compared.equal) || (exchange.barren && exchange.still))
       return this.#acknowledge(name, scope, exchange, compared.ok && compared.equal);
     if (compared.ok) return this.#request(name, exchange, compared.wants);
     const cellCount = exchange.cells.length / RIBLT_CELL_BYTES;
     const next = cellCount < CELLS_FIRST ? CELLS_FIRST : cellCount < CELLS_DOUBLED ? cellCount * 2 : Math.ceil(cellCount * 1.2);
+    // Send the frontier if the comparison needs it, or if it is no larger than the additional cells would be.
     if (compared.reason === 'frontier' || scope.logs.length * FRONTIER_ENTRY_BYTES <= (next - cellCount) * RIBLT_CELL_BYTES) {
       return this.#request(name, exchange, frontier(scope));
     }
@@ -399,6 +416,10 @@ export class SyncSession {
     });
   }
 
+  /**
+   * Sends the operations that the encoded request `wants` asks for, up to `credit` bytes. If the request shows that this side
+   * lacks operations too, its own request follows.
+   */
   #respond(name: string, scope: Scope, exchange: Exchange, credit: number, wants: Uint8Array): string | null {
     const answered = answerRequest(scope, wants, credit);
     if (!answered.ok) return 'the request from the peer is malformed';
@@ -417,6 +438,10 @@ export class SyncSession {
     return null;
   }
 
+  /**
+   * Applies one piece of a response. After the last piece, it chooses the next step: request whole logs or missing payloads, send
+   * the record states, or compare heads again.
+   */
   #onResponse(name: string, scope: Scope, exchange: Exchange, reader: ByteReader, now: Millis): string | null {
     const flags = reader.byte();
     const taken = applyDelta(scope, reader.rest(), now, PIECE);
@@ -427,8 +452,8 @@ export class SyncSession {
     if ((flags & LAST) === 0) return null;
     const isDuplicated = exchange.unanswered > 1;
     exchange.unanswered = 0; // reset instead of decremented, because a response may have been lost
-    // Ignore the flag for whole-log and audit requests, which ask for operations that this side already has, and for a late
-    // response from an earlier exchange.
+    // Ignore `COMPACTED` for whole-log and audit requests, which ask for operations that this side already has. Also ignore it in
+    // a late response from an earlier exchange.
     exchange.behind ||= (flags & COMPACTED) !== 0 && !exchange.askedWhole && !exchange.audited && exchange.requests > 0;
     if (exchange.whole !== null && !exchange.askedWhole) {
       exchange.askedWhole = true;
@@ -447,10 +472,11 @@ export class SyncSession {
       this.#sendStates(name, scope);
       return null;
     }
-    // When both sides start at once, two requests ask for the same operations. Only the later one continues.
+    // When both sides start at once, two requests ask for the same operations. Only the response to the later request continues
+    // the exchange.
     if ((flags & MORE) !== 0 && isDuplicated) return null;
     if ((flags & MORE) !== 0 && !exchange.barren && exchange.cells.length > 0) this.#compare(name, scope, exchange);
-    // Otherwise the peer sends its heads once its own request is answered.
+    // If a request of the peer follows, the peer sends its heads once that request is answered. Otherwise this side sends them.
     else if ((flags & REQUEST_FOLLOWS) === 0) this.#sendHeads(name, scope, exchange);
     return null;
   }
@@ -468,6 +494,7 @@ export class SyncSession {
     this.#conclude(name, exchange, equal);
   }
 
+  /** Ends the exchange, unless the `ack` carries an audit cell that reveals different record states for the first time. */
   #onAck(name: string, scope: Scope, exchange: Exchange, reader: ByteReader): void {
     const equal = reader.byte() === 1;
     const state = reader.rest();

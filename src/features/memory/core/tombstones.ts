@@ -1,7 +1,10 @@
 /**
- * Reads and writes the tombstones of memories. A withdrawal is one delete operation, and leaves the text in the log. An erasure
- * that also applies to copies adds a second delete, which supersedes only the first. That tombstone survives compaction, and
- * earlier releases accept it.
+ * Reads and writes tombstones: the delete operations that mark a memory as removed. There are two kinds.
+ *
+ * - A *withdrawn* memory has one delete operation, and its text stays in the log.
+ * - An *erased* memory has a second delete, which supersedes only the first delete. It tells every replica to also erase the
+ * memory's copies, which are the memories made from it by sharing, promotion or consolidation. This tombstone survives
+ * compaction, and earlier releases accept it.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { parseEntryId } from './entry-derivation.ts';
@@ -18,11 +21,13 @@ const operation = new OperationReader();
 export function tombstoneKind({ scope }: EntryScope, id: string): 'withdrawn' | 'erased' | null {
   const record = parseEntryId(scope, id);
   if (record === null || scope.fold.isUnchanged(record)) return null;
+  // `live` holds pairs of a dot and a bit mask, for the record's operations that are not superseded.
   const live = scope.fold.record(record)?.live ?? [];
   let found: 'withdrawn' | null = null;
   for (let i = 0; i < live.length; i += 2) {
     readHeader(scope, live[i]!);
     if (KINDS[operation.kind] !== 'delete') continue;
+    // A delete that supersedes nothing in the operation that created the record is the second delete.
     if (operation.creationMask === 0) return 'erased';
     found = 'withdrawn';
   }
@@ -35,7 +40,10 @@ export function unerasedIds(scope: EntryScope): string[] {
   return ids.filter((id) => tombstoneKind(scope, id) !== 'erased');
 }
 
-/** Whether an operation of the record has a payload that no known erasure covers. */
+/**
+ * Whether any operation of the memory still has its payload. A payload is gone if it is `stripped` from the log, or if an erase
+ * operation targets it (`erasing`).
+ */
 export function hasUnerasedText({ scope }: EntryScope, id: string): boolean {
   const record = parseEntryId(scope, id);
   if (record === null) return false;
@@ -51,6 +59,7 @@ export function eraseWithCopies(scope: EntryScope, id: string, now: Millis): Wri
   return scope.erase(id, now);
 }
 
+/** Reads the header of the operation at `dot` into the shared reader `operation`, and returns its log. */
 function readHeader(scope: Scope, dot: LocalDot): Log {
   const log = scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
   log.read(dot % DOTS_PER_LOG, operation);

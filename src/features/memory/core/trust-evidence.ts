@@ -19,7 +19,7 @@ import type { EntryScope } from './entry-scope.ts';
 import type { Federations } from './federations.ts';
 import type { MemoryPart } from './actor-part.ts';
 
-const VOUCHES_MAX = 10_000; // this many can be traversed in about a millisecond; beyond it, the oldest is dropped
+const VOUCHES_MAX = 10_000; // this many can be traversed in about a millisecond; beyond that, the oldest vouch is dropped
 
 /** Finds the scope that contains a memory, by the memory's id. */
 interface ScopeLookup {
@@ -49,7 +49,10 @@ export class TrustEvidence implements MemoryPart {
   /** Maps a verdict's id to its claim's id. */
   readonly #claimByVerdict: LargeMap<string, string> = new LargeMap();
   readonly #vouches: Map<string, Vouch> = new Map();
-  /** Cached trust tables by reader. Each is valid until the evidence changes or the current time bucket ends. */
+  /**
+   * Cached results of `tableFor`, by reader. Each is valid until the evidence changes, or until the end of the current time
+   * bucket, the interval in which evidence ages.
+   */
   readonly #tables: Map<string, { readonly until: Millis; readonly table: Readonly<Record<string, number>> }> = new Map();
 
   constructor(
@@ -70,9 +73,12 @@ export class TrustEvidence implements MemoryPart {
       this.#updateClaim(id, null);
     }
     for (const { id, scope, subject, relation, object, author, changed: at } of engrams) {
+      // A `control/` scope holds a federation's members and trust rules, on which the cached tables depend.
       if (scope.startsWith('control/')) this.#tables.clear();
       this.#removeEvidence(id);
-      // Archived evidence still counts, because any writer may archive a memory.
+      // Evidence is a fact of the form subject, relation, object. A vouch has the trusted agent as its subject and the trust as
+      // its object. A verdict has the claim's author as its subject and the claim's id as its object. Archived evidence still
+      // counts, because any writer may archive a memory.
       if (subject === null || object === null) continue;
       if (relation === TRUST_VOUCH) {
         const trust = Math.min(1000, Math.max(0, Math.trunc(Number(object)) || 0));
@@ -101,7 +107,10 @@ export class TrustEvidence implements MemoryPart {
     }
   }
 
-  /** Records a claim's current author and scope (null if it is deleted), and evaluates its verdicts again if they changed. */
+  /**
+   * Records a claim's current author and scope (`entry` is null if the claim is deleted). If either has changed, the claim's
+   * verdicts are evaluated again.
+   */
   #updateClaim(id: string, entry: Pick<memory.EngramRecord, 'author' | 'scope'> | null): void {
     const claim = this.#claims.get(id);
     if (claim === undefined) return;
@@ -150,7 +159,8 @@ export class TrustEvidence implements MemoryPart {
     };
     const basis = { viewer, vouches: [...this.#vouches.values()], evidence: this.#evidence, readable, now };
     const table = { ...trustTable(trust, basis) };
-    // For fellow members of a federation, use its trust rules, capped by the trust that it assigns to each member.
+    // For the other members of the reader's federations, use the federation's trust rules. The result is capped by the trust that
+    // the federation assigns to that member.
     for (const { trust: rules, members } of this.#federations.federationsFor(viewer)) {
       const federationTable = trustTable(rules, basis);
       for (const { agent, trust: cap } of members) {

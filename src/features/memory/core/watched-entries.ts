@@ -27,7 +27,7 @@ export class WatchedEntries {
     return entries;
   }
 
-  /** Like `read`, for a store whose table may be incomplete. Scans all memories. */
+  /** Like `read`, for a store whose `watched` table may be incomplete. Scans all memories and repairs the table. */
   rebuild(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
     const entries: memory.EngramRecord[] = [];
     for (const { value } of eachRecord(stored, memory.ENGRAM_TABLE)) {
@@ -52,7 +52,10 @@ export class WatchedEntries {
   }
 }
 
-/** Watches memories that derive from others (an erasure must reach them), expire, define a federation or are trust evidence. */
+/**
+ * Whether a memory must be watched. That is so if it derives from other memories (their erasure must reach it), expires, defines
+ * a federation (a `control/` scope), or is evidence about an author's reliability (a `trust:` relation).
+ */
 function isWatched({ scope, expires, relation, origin, sources }: memory.EngramRecord): boolean {
   if (origin !== null || sources.length > 0 || expires !== null) return true;
   return scope.startsWith('control/') || relation?.startsWith('trust:') === true;

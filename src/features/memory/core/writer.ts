@@ -1,7 +1,13 @@
 /**
- * Writes operations to a memory scope as one author in one epoch, that is, to one log. Each operation lists the live writes that
- * it supersedes: those to the same field or set element that this replica has. Operations are signed in batches. An unsigned one
- * takes effect locally but cannot be sent.
+ * Appends operations to one log of a memory scope. A log belongs to one author and one *epoch*, a number that distinguishes that
+ * author's logs from each other.
+ *
+ * An operation changes one *record* (a memory), which is identified by the dot of the operation that created it. Each change
+ * within an operation is an *item*. An item is *live* until a later operation supersedes it. A new operation supersedes the live
+ * items that this replica has for the same field or set element. It lists them in `masks`, which maps an operation's dot to a bit
+ * mask of its items.
+ *
+ * Operations are signed in batches. An unsigned operation takes effect locally, but cannot be sent.
  */
 import { assert, equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
@@ -28,7 +34,8 @@ import { readValue, skipValue, type Value, valueProblem, writeValue } from './va
 /** The range of random epochs. It lies above the epochs that are Unix times, with a margin on both sides. */
 const RANDOM_EPOCHS = { from: 2 ** 31 + 2 ** 24, count: 2 ** 31 - 2 ** 25 };
 const LOG_BYTES_MAX = 65_536; // keeps work on a whole log, such as rewriting it, to about half a millisecond
-const LOG_OPERATIONS_MAX = 2000; // a whole log may be sent as one segment, and every peer accepts 2,048 operations in one
+// A whole log may be sent as one signed segment, and every peer accepts 2,048 operations per segment.
+const LOG_OPERATIONS_MAX = 2000;
 
 export type Change =
   | { readonly field: string; readonly set: Value }
@@ -62,9 +69,9 @@ export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWr
 }
 
 /**
- * Opens a writer in an epoch that no other holder of these keys uses. A copied directory has the same keys, logs and clock as its
- * original, so only randomness can separate them: epochs count down from the scope's `epochSeed`. Without a seed, they count up
- * from the current time.
+ * Opens a writer in an epoch that no other holder of these keys uses. A copied state directory has the same keys, logs and clock
+ * as its original, so only randomness can keep their epochs apart. Epochs therefore count down from the scope's random
+ * `epochSeed`. Without a seed, they count up from the current time.
  */
 export function nextWriter(scope: Scope, keys: KeyPair, now: number): ScopeWriter {
   const used = new Set<number>();
@@ -76,6 +83,7 @@ export function nextWriter(scope: Scope, keys: KeyPair, now: number): ScopeWrite
   return new ScopeWriter(scope, keys, epoch);
 }
 
+/** A live item. `item` is its index within the operation at `dot`. */
 interface LiveChange {
   readonly dot: LocalDot;
   readonly item: number;
@@ -106,13 +114,18 @@ export class ScopeWriter {
     this.#fields = new Map(scope.terms.fields.map(({ name, kind }, number) => [name, { number, kind }]));
   }
 
-  /** Whether the log is full or frozen by a fork, so that the next write needs a new epoch. */
+  /**
+   * Whether the next write needs a new epoch, because the log is full or frozen. A log is frozen once its author is found to have
+   * signed two different histories for it.
+   */
   get needsNewEpoch(): boolean {
     const { end, length, frozenAt } = this.#log;
     return end >= LOG_BYTES_MAX || length >= LOG_OPERATIONS_MAX || frozenAt !== null;
   }
 
   create(changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
+    // Validates and encodes the changes, finds the live items that they supersede, and appends the operation. A null `record`
+    // creates a new record. `sources` are the dots that the write derives from.
     return this.#write('set', null, changes, now, sources);
   }
 
@@ -120,7 +133,10 @@ export class ScopeWriter {
     return this.#write('set', record, changes, now, sources);
   }
 
-  /** Resolves a conflict among the writes that this replica has. A concurrent write that it lacks reopens the conflict. */
+  /**
+   * Like `update`, but marks the write as the resolution of a conflict between the values that this replica has. A concurrent
+   * write that arrives later reopens the conflict.
+   */
   resolve(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
     return this.#write('resolve', record, changes, now, sources);
   }
@@ -131,6 +147,8 @@ export class ScopeWriter {
     writeValue(this.#payload, archived);
     const masks = new Map<LocalDot, number>();
     for (const each of this.#live(record, 1 << FIELD_ARCHIVED)) supersede(masks, each);
+    // Writes the operation, whose values are already in `#payload`, to the log, and applies it locally. If the log has `keys`,
+    // the payload is encrypted (`sealed`).
     return this.#append('archive', record, masks, [], [FIELD_ARCHIVED], [ACTIONS.set], now);
   }
 
@@ -191,8 +209,8 @@ export class ScopeWriter {
       if (action === ACTIONS.set) {
         for (const each of live) if (each.field === number && each.action === action) supersede(masks, each);
       } else if (action === ACTIONS.count) {
-        // Add to this log's own previous count, and supersede it. Counts from other epochs are left alone, because two epochs
-        // could both continue from the same number.
+        // For a counter, store the sum of the change and this log's previous count, and supersede that count. Counts from other
+        // logs are left alone, because two logs that both continued from the same count would include it twice.
         const own = live.find((each) => each.field === number && this.#isOwn(each.dot) && each.action === action);
         if (own !== undefined) {
           supersede(masks, own);
@@ -236,13 +254,15 @@ export class ScopeWriter {
     if (masks.size > SUPERSEDES_MAX) return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
     if (log.frozenAt !== null)
       return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
+    // If some operations of this log may not be applied, its author has been revoked.
     if (Math.min(log.folded, log.foldable) < log.length)
       return writeError('frozen', 'this author was revoked and can no longer write to the scope');
     if (log.keys?.mayWrite === false)
       return writeError('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
     const sequence = log.length;
     const dot = makeDot(log.index, sequence);
-    // Other logs are numbered in order of first reference. Those below this number have already been named in full.
+    // A header refers to another log by a reference number, and includes that log's full name on first use only. Earlier
+    // operations have already named the logs whose numbers are below this count.
     let named = log.logs.length;
     const target = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
@@ -276,6 +296,7 @@ export class ScopeWriter {
     return { log: this.#referenceNumber(record), seq: record % DOTS_PER_LOG, mask };
   }
 
+  /** Returns the number by which this log refers to the log of `dot`, and assigns one on first use. */
   #referenceNumber(dot: LocalDot): number {
     const log = this.#log;
     const index = Math.floor(dot / DOTS_PER_LOG);
@@ -302,6 +323,7 @@ export class ScopeWriter {
 
   /** Returns the record's live items in the fields of the bit mask `wanted`. With `withValues`, also reads their values. */
   #live(record: LocalDot, wanted: number, withValues = false): readonly LiveChange[] {
+    // Pairs of an operation's dot and the bit mask of its live items.
     const live = this.#scope.fold.record(record)?.live ?? [];
     const items: LiveChange[] = [];
     const reader = this.#reader;
@@ -315,6 +337,7 @@ export class ScopeWriter {
       for (let item = 0; item < reader.changes; item++) {
         const start = from.at;
         if (!withheld && reader.actions[item] !== ACTIONS.delete) skipValue(from);
+        // Skip the item unless it is live and its field is wanted.
         if (((live[i + 1]! >>> item) & (wanted >>> reader.fields[item]!) & 1) === 0) continue;
         const value = withheld ? NO_VALUE : from.bytes.subarray(start, from.at);
         items.push({ dot, item, field: reader.fields[item]!, action: reader.actions[item]!, value });
