@@ -61,6 +61,7 @@ const RULES = {
   documentPrefix: is.string,
 } satisfies OptionRules<EmbeddingsOptions>;
 
+/** `TUNING` keeps the rules that also apply to a local model: the timeout and the prefixes. */
 const { url: _url, model: _model, apiKey: _apiKey, usdPerMillionTokens: _price, ...TUNING } = RULES;
 const isLocalModel = (value: unknown): boolean => value === true || is.text(value, '') === null;
 const aLocal = is.shape<LocalEmbeddings>({
@@ -77,6 +78,7 @@ export function resolveReranker(reranker: Reranker = parseModelVariable(process.
   return reranker === false ? undefined : typeof reranker === 'function' ? reranker : localReranker(reranker);
 }
 
+/** Validates the `embeddings` option. Like every `OptionRule`, it returns an error message, or null for a valid value. */
 export const anEmbeddings: OptionRule = (value, name) => {
   if (value === false || isModel(value)) return null;
   if (typeof value !== 'object' || value === null || value instanceof URL || 'doGenerate' in value)
@@ -117,6 +119,7 @@ function parseModelVariable(variable = ''): boolean | string {
   return /^(?:|0|false|off|no)$/i.test(variable) ? false : /^(?:1|true|on|yes)$/i.test(variable) || variable;
 }
 
+/** Builds the `embeddings` option from the `SKEIN_EMBEDDINGS_*` variables. Returns false if they select no model. */
 function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
   const variables = [
     ['url', 'SKEIN_EMBEDDINGS_URL'],

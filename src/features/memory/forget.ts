@@ -1,4 +1,8 @@
-/** Erases several memories and reports which memories and copies were erased, and where their text remains. */
+/**
+ * Implements `Memory.forget`: erases several memories, and reports what was erased and where their text remains. A memory's
+ * *copies*, which are erased with it, are the memories that were made from it by promotion to a wider scope, by sharing with
+ * another agent, or by consolidation.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../core/contracts/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
@@ -8,31 +12,40 @@ import { removeProposals, type PendingLearnRequest } from './pending-learns.ts';
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
-// A running fleet deletes a pending `ctx.learn` shortly after storing or abandoning it.
+// How often, and how many times, to check for pending `ctx.learn` requests. A fleet keeps such a request until it has stored or
+// abandoned the memory, and deletes it shortly afterwards.
 const [PENDING_MS, PENDING_POLLS] = [100, 20];
 
 /** The result of `Memory.forget`. Everything that was asked for is erased on this replica if `missing` and `kept` are empty. */
 export interface Erasure {
   /** The given ids that were erased. */
   readonly erased: readonly string[];
-  /** How many promoted, accepted and consolidated copies were erased with them. */
+  /**
+   * How many copies were erased with them. A copy is a memory that was promoted, accepted from a share, or consolidated from one
+   * of them.
+   */
   readonly copies: number;
   /** The given ids that this replica does not have, or had already erased. */
   readonly missing: readonly string[];
-  /** What could not be erased: given ids, and up to 400 copies of each. */
+  /**
+   * The memories that could not be erased, each with the reason. These can be given ids, and up to 400 copies of each given id.
+   */
   readonly kept: readonly KeptMemory[];
-  /** The agents that were given a copy. Each erases it when it next syncs with this replica. */
+  /** The agents with which a copy was shared. Each agent erases its copy when it next syncs with this replica. */
   readonly recipients: readonly string[];
   /** Memories that contain the same text but are not copies, such as the original of an erased copy. They are not erased. */
   readonly sameText: readonly string[];
 }
 
+/** What `forgetMemories` needs from an open memory. */
 interface Eraser {
   readonly home: string;
   readonly records: MemoryRecords;
+  /** Asks the memory actor to erase one memory. */
   readonly say: (request: { id: string; reason?: string }) => Promise<memory.MemoryAnswer>;
   /** Resolves when the copies are erased and the files are scrubbed. */
   readonly finished: () => Promise<void>;
+  /** Lists the fleet's `ctx.learn` requests that have not been stored as memories. */
   readonly unlearned: () => Promise<readonly PendingLearnRequest[]>;
 }
 
@@ -50,6 +63,7 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
     const answer = await say({ id, ...(reason === undefined ? {} : { reason }) });
     if (answer.ok) erased.push(id);
     else if (answer.reason !== 'not-found') refused.push({ id, reason: 'refused', message: answer.message });
+    // The memory was not found. If it existed at the start and is gone now, it was erased as a copy of an earlier id.
     else (texts.get(id) !== null && records.engram(id) === null ? erased : missing).push(id);
   }
   await finished();
@@ -57,6 +71,7 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
   const isLeft = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
   const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(isLeft).map((each) => [each.id, each]));
   const erasedTexts = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
+  // Also remove the text from memories that have only been proposed.
   await removeProposals(eraser.home, textMatcher([...erasedTexts.values()]));
   const pending = await pendingWithText(eraser, erasedTexts);
   const repeated = idsWithText(records, [...erasedTexts.values()]);
@@ -76,8 +91,8 @@ export function erasureReport(records: MemoryRecords, id: string): ErasureReport
 }
 
 /**
- * Reports erased memories whose text is also in a fleet's pending `ctx.learn`, after waiting briefly for those to clear. `texts`
- * is keyed by memory id.
+ * Returns a `pending` entry for each erased memory whose text is also in a pending `ctx.learn` request. It first waits briefly
+ * for the fleet to delete those requests. `texts` is keyed by memory id.
  */
 async function pendingWithText({ unlearned }: Eraser, texts: ReadonlyMap<string, string>): Promise<readonly KeptMemory[]> {
   for (let polls = 0; texts.size > 0; polls++) {

@@ -1,6 +1,7 @@
 /**
- * Validates the definition of a memory's consensus group, and stores it in `memory/<name>.group` so that every process that opens
- * the memory applies it.
+ * Validates the definition of a memory's consensus group: the replicas that must agree before a `universal` memory is accepted.
+ * The definition is stored in `memory/<name>.group`, so that every process that opens the memory applies it. Each member is
+ * listed by its *card*, which holds its host address and public key.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -49,7 +50,8 @@ export function readGroup(home: string, name: string): Group | null {
 }
 
 /**
- * Stores the group on first use. A different group is rejected later, because its members would not know this one's decisions.
+ * Stores the `given` group on first use, and returns it. A later call with a different group is rejected, because the new members
+ * would not know the decisions of the stored group.
  */
 export function joinGroup(home: string, { name, address, keys }: MemoryIdentity, given: ConsensusGroup): Group {
   const group = buildGroup(given);

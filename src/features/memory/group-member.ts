@@ -1,5 +1,6 @@
 /**
- * The steps of opening a memory that apply if it belongs to a consensus group, whose members must agree on universal memories.
+ * Extra steps of opening a memory that belongs to a consensus group. Such a group is a set of replicas that must agree on each
+ * memory in the scope `universal`.
  */
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import type { Register } from '../../core/ports/index.ts';
@@ -11,7 +12,10 @@ import { joinGroup, readGroup } from './group-file.ts';
 import type { MemoryIdentity } from './keys.ts';
 import type { CheckedOptions } from './options.ts';
 
-/** Returns the memory's group, if any, and the options with the defaults that a member needs to reach the others. */
+/**
+ * Returns the memory's group, or null, and the options with the defaults that a member needs to reach the other members. Without
+ * NATS or another transport, a member connects to the hosts on this machine, unless it is opened only briefly (`brief`).
+ */
 export function withGroup(
   given: CheckedOptions,
   identity: MemoryIdentity,
@@ -31,7 +35,10 @@ export function withGroup(
   return { group, options: { ...given, nats: { ...place, copies: place.copies ?? copies } } };
 }
 
-/** Replicates `universal` among the members. `engine` is the coordination store in JetStream, if the memory is connected to one. */
+/**
+ * Allows every other member to hold a replica of the scope `universal`. `engine` is the coordination store in JetStream, or null
+ * if the memory is not connected to one. A Raft group decides through that store, so it is checked against the quorum first.
+ */
 export async function connectGroup(opened: Memory, group: Group, engine: Register | null): Promise<void> {
   const problem = group.protocol === 'raft' && engine !== null ? engineProblem(engine, group.quorum) : null;
   if (problem !== null) throw new MemoryRefused('invalid', problem);

@@ -1,6 +1,7 @@
 /**
  * Makes the running instances of one agent replicate each other's memory. Each host announces itself in the shared coordination
- * store, and adds every host that announced the same agent as a replica of the agent's scope and of `universal`.
+ * store. When it sees another host's announcement for the same agent, it lets that host replicate (`letHold`) the agent's scope
+ * and the scope `universal`.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -23,11 +24,17 @@ interface Announcement {
   readonly address: string;
   readonly key: string;
   readonly region: string | null;
-  /** For each replicated scope, the keys of the other hosts whose operations this one holds. */
+  /**
+   * For the agent's scope and for `universal`, in that order: the public keys of the other hosts whose operations this host
+   * holds.
+   */
   readonly authors: readonly (readonly string[])[];
 }
 
-/** Announces this host and watches for the others. Resolves, once it is announced, with a function that stops watching. */
+/**
+ * Announces this host and watches for other instances. Once the announcement is written, it resolves with a function that stops
+ * watching.
+ */
 export async function followInstances(
   opened: Memory,
   register: Register,

@@ -7,7 +7,7 @@ import { errorMessage } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
-/** Both have 23 million parameters and the Apache licence, and answer within a second on two cores. */
+/** Both models have 23 million parameters and the Apache licence, and answer within a second on two cores. */
 const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'Xenova/ms-marco-MiniLM-L-6-v2' } as const;
 export const RERANK_MS = 9000; // together with the longest wait for embeddings, this stays below a recall's 30 s timeout
 const IDLE_MS = 600_000;
@@ -17,6 +17,7 @@ export interface ModelRequest {
   readonly task: keyof typeof DEFAULT_MODELS;
   /** A name on the model hub, or an absolute path. */
   readonly model: string;
+  /** The directory for downloaded models. */
   readonly cache: string;
   readonly texts: readonly string[];
   readonly query?: string;

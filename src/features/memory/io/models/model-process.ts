@@ -29,9 +29,10 @@ type Model = (texts: readonly string[], query: string) => Promise<number[][]>;
 
 const models = new Map<string, Promise<Model>>();
 
-// There is nothing to save, and a download would delay the exit.
+// Exit at once when the parent is gone. There is nothing to save, and a running download would delay a normal exit.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
-process.on('SIGINT', () => {}); // a terminal sends it to the whole process group, but the parent may still need this process
+// Ignore Ctrl-C, which reaches the whole process group, because the parent may still need this process.
+process.on('SIGINT', () => {});
 process.on('message', (request: ModelRequest) => {
   const reply = (answer: ModelAnswer): unknown => process.connected && process.send!(answer);
   run(request).then(

@@ -3,16 +3,18 @@ import { stem } from './stem.ts';
 import { LONG_TERM_PREFIX } from './terms.ts';
 
 const PART_MIN = 4;
-const COMPOUNDS_MAX = 500; // a part that occurs in more words than this is treated as an affix
+const COMPOUNDS_MAX = 500; // a part that occurs in more words than this is a mere affix, and matches nothing
 
 /**
  * Returns the index terms that contain `word` as a part, such as `Produktionsdatenbank` for `Datenbank`. `longTerms` lists the
- * candidates, separated by spaces.
+ * indexed terms that are long enough to be compounds, separated by spaces. In the index, such terms start with
+ * `LONG_TERM_PREFIX`.
  */
 export function compoundsWith(word: string, longTerms: string): readonly string[] {
   if (!/^\p{L}{4,40}$/u.test(word)) return [];
   const root = stem(word);
-  // Only the last part of a compound is inflected.
+  // `part` is the form that the word has inside a compound, where it is not inflected. `start` is its first letters, which are
+  // searched for. Each term that contains them is split there into `head` and `tail`.
   const part = root.length > PART_MIN ? root.replace(/(?<=.{6})en$/, '') : word;
   const start = root.slice(0, PART_MIN).replace(/e$/, '');
   const found = new Set<string>();
@@ -21,7 +23,9 @@ export function compoundsWith(word: string, longTerms: string): readonly string[
     const tail = longTerms.slice(at, longTerms.indexOf(' ', at));
     // Reject a short prefix: `port` is not a part of `support`, nor `cover` of `recovery`.
     if (head.length > 0 && head.length < (word.length > PART_MIN + 1 ? 3 : PART_MIN)) continue;
+    // The word occurs at the split. A short word must be followed by at least three more letters.
     const isInside = tail.startsWith(part) && (word.length > PART_MIN || tail.length - part.length >= 3);
+    // The word is the last part of the compound, and was stemmed together with it.
     const isLast = head !== '' && stem(head + word) === head + tail;
     if ((isInside || isLast) && head + tail !== root) found.add(LONG_TERM_PREFIX + head + tail);
   }
@@ -41,13 +45,14 @@ export function splitCompound(word: string, isKnown: (part: string) => boolean, 
       continue;
     }
     if (!isKnown(head)) continue;
+    // The second variant drops a linking `s`, `es`, `n` or `en`, as in `Produktion-s-datenbank`.
     for (const rest of [tail, tail.replace(/^(?:e?[sn])(?=.{4})/, '')]) {
       const parts = isKnown(rest) ? [rest] : partsMax > 2 ? splitCompound(rest, isKnown, partsMax - 1) : [];
       if (parts.length > 0) return [head, ...parts];
     }
   }
   if (partsMax <= 2) return [];
-  // Accept a single known part only if it is long enough not to be a coincidence.
+  // No complete split was found. Accept a single known prefix or suffix, if it is long enough not to be a coincidence.
   for (let length = word.length - PART_MIN; length >= 7; length--) {
     const part = [word.slice(0, length), word.slice(-length)].find(isKnown);
     if (part !== undefined) return [part];

@@ -9,9 +9,12 @@ import { extractTerms } from './terms.ts';
 
 type MemoryRecord = memory.EngramRecord;
 
-/** Term frequency thresholds. The index stores only which of these a term reaches in a memory. */
+/**
+ * Term frequency thresholds. The index stores no exact counts. For each threshold that a term reaches in a memory, it stores a
+ * `frequencyToken`.
+ */
 export const FREQUENCIES: readonly number[] = [2, 3, 4, 6, 10];
-/** The prefix of a term from the memory's author, subject or label. */
+/** The prefix that marks a term as a topic: one that comes from the memory's author, subject or `LABEL`. */
 export const TOPIC = '^';
 /** The speaker of a transcript line or the heading of a note: `Ann: ...`, `postgres: ...`. */
 const LABEL = /^[^\s:]{1,32}(?: [^\s:]{1,32}){0,2}(?=: |：)/u;
@@ -46,8 +49,8 @@ export function frequencyToken(term: string, count: number): string {
 }
 
 /**
- * Returns a key that is equal for the memories of one conversation, or null if the memory is not part of one. It is if it has a
- * `conversation:` tag, is an episode, or starts with a speaker's name.
+ * Returns a key that is equal for the memories of one conversation, or null if the memory is not part of a conversation. A memory
+ * is part of a conversation if it has a `conversation:` tag, has the type `episodic`, or starts with a speaker's name.
  */
 export function conversationKey({ text, type, tags }: MemoryRecord): string | null {
   const declared = tags.find((tag) => tag.startsWith('conversation:'));

@@ -5,13 +5,19 @@ import type { Result } from './selection.ts';
 export const WHY_CHARS_MAX = 512;
 const LISTED_MAX = 12;
 
+/** A recall result with the reasons why it was found, such as `matches "postgres"`. */
 export interface Explained extends Result {
   readonly why: readonly string[];
 }
 
+/**
+ * Builds the result that the caller sees. `copies` is the memory together with its duplicates, and `authors` is the number of
+ * agents that wrote them. A `contested` memory has conflicting `values`.
+ */
 export function formatResult({ engram: record, copies, confidence, authors, why }: Explained, now: number): memory.Remembered {
   const { id, scope, type, author, status, origin, at, contested, values } = record;
-  // An accepted copy has its recipient as the author, so take the original agent from its origin.
+  // A memory with the status `reported` was shared by another agent. Its `author` is the recipient, so the sharing agent is
+  // parsed from `origin`.
   const [, from, originAgent] = /^(agent:[^/]*\/([^#]*))/.exec(status === 'reported' ? (origin ?? '') : '') ?? [];
   const details = [
     ...(authors > 1 ? [`${authors} agents agree`] : []),
@@ -46,8 +52,8 @@ export function truncateText(text: string, charsMax: number): string {
 }
 
 /**
- * Returns the text, prefixed with its `is` fact if the text does not state it. Other relations come from programs, which write
- * their own text.
+ * Returns the memory's text. If the memory also holds a fact "subject is object" that the text does not mention, the fact is put
+ * in front. Facts with other relations are not added, because the programs that store them describe them in the text.
  */
 function displayText({ text, subject, relation, object }: memory.EngramRecord): string {
   if (relation !== 'is' || object === null || text.toLowerCase().includes(object.toLowerCase())) return text;

@@ -4,12 +4,14 @@
  */
 
 /**
- * The usual constant, 60, suits long lists. With ten results it would rank anything that is in both lists above the best of
- * either.
+ * The constant k in the score 1 / (k + rank). The usual value, 60, suits long lists. With ten results, it would rank any item
+ * that is in both lists above the best item of either list.
  */
 const RANK_OFFSET = 2;
 const AGREEMENT_DEPTH = 5;
-/** The weight of the semantic list when it disagrees with word matches that cover the whole query. */
+/**
+ * The lowest weight of the semantic list. It applies when that list disagrees with keyword matches that cover the whole query.
+ */
 const DOUBTED_WEIGHT = 0.3;
 
 /**

@@ -10,6 +10,7 @@ import { duplicateHash, toSearchDocument, indexFingerprint } from './document.ts
 import { LONG_TERM_PREFIX } from './terms.ts';
 
 const LAYOUT = 5; // the file format version; an older file is rebuilt, and a newer one rejected
+/** A length class is a memory's number of terms, rounded on a logarithmic scale. */
 export const LENGTH_CLASSES = 16;
 const CLASSES_PER_DOUBLING = 1.4;
 const ENTRY = 'SELECT entry.row, entry.id, content, changed FROM';
@@ -38,9 +39,11 @@ export interface Entry {
   readonly id: string;
   /** A hash of the content, which is equal for duplicates. */
   readonly content: number;
+  /** When the memory was last changed, in milliseconds since the epoch. */
   readonly changed: number;
 }
 
+/** Statistics of the searched scopes, for BM25. `averageLength` is in terms. */
 export interface Corpus {
   readonly entries: number;
   readonly averageLength: number;
@@ -69,6 +72,7 @@ export function matchAll(tokens: readonly string[]): string {
 export class IndexFile {
   readonly #database: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
+  /** A cache for `longTerms`. `all` holds the terms that were appended to `text` after it was loaded. */
   #longTerms: { readonly all: Set<string>; text: string } | null = null;
 
   /**
@@ -88,7 +92,8 @@ export class IndexFile {
   }
 
   /**
-   * The terms that may be compound words, with a space before and after each. It can include terms that no memory has any more.
+   * The indexed terms that are long enough to be compound words, as one string with a space before and after each term. It can
+   * include terms that no memory has any more.
    */
   get longTerms(): string {
     if (this.#longTerms === null) {
@@ -106,7 +111,8 @@ export class IndexFile {
   update(changes: Iterable<readonly [string, memory.EngramRecord | null]>, position: string | null): void {
     this.#database.exec('BEGIN');
     try {
-      // FTS5 writes a segment whenever row ids stop ascending, so removals are sorted and come first.
+      // FTS5 flushes a new segment to disk, which is slow, whenever row ids stop ascending. Removals are therefore sorted and
+      // come first.
       const stale: { readonly row: number; readonly scope: number }[] = [];
       const fresh: (readonly [memory.EngramRecord, number])[] = [];
       for (const [id, record] of changes) {
@@ -127,7 +133,7 @@ export class IndexFile {
     }
   }
 
-  /** The ids after `after`, up to and including `last` if it is given. */
+  /** The indexed memory ids that sort after `after`, up to and including `last` if it is given. */
   idsBetween(after: string, last: string | null): readonly string[] {
     const rows = this.#sql('SELECT id FROM entry WHERE id > ? AND id <= ?').all(after, last ?? '\u{10ffff}');
     return rows.map(({ id }) => String(id));
@@ -143,7 +149,7 @@ export class IndexFile {
 
   /** The row ids that match an FTS5 expression, ascending. */
   rows(match: string): readonly number[] {
-    // One string crosses into JavaScript several times faster than an object for each row.
+    // Return one JSON string, which SQLite passes to JavaScript several times faster than an object for each row.
     const sql = 'SELECT json_group_array(rowid) AS rows FROM words WHERE words MATCH ?';
     return JSON.parse(String(this.#sql(sql).get(match)!['rows'])) as number[];
   }

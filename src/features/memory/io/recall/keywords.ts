@@ -33,6 +33,7 @@ const KOREAN_PARTICLE = /(?<=.)(?:에서|에게|한테|으로|부터|까지|처�
 /** Endings that complete a prefix query. The prefix may end inside a suffix that stemming has removed from the indexed term. */
 const ENDINGS = ['', 'e', 'd', 'g', 'n', 't', 'y', 'ed', 'ng', 'on', 'nt', 'ing', 'ion', 'ent', 'tion'];
 
+/** One way in which a keyword can occur in a memory, such as an alternative spelling. */
 export interface Form {
   /** An FTS5 expression. */
   readonly match: string;
@@ -49,12 +50,16 @@ export interface Keyword {
   /** Searched for instead if no memory matches any form. */
   readonly fallback?: readonly Keyword[];
   readonly isAcronym?: boolean;
-  /** Whether it is a combination of other keywords. It only adds to their score, and is not reported. */
+  /**
+   * Whether the keyword combines other keywords, as `e-mail` combines `e` and `mail`. A phrase only adds to the score, and is not
+   * reported separately.
+   */
   readonly isPhrase?: boolean;
 }
 
 let segmenter: Intl.Segmenter | undefined;
 
+/** Returns the distinct keywords of a query. Stop words are left out, unless nothing else remains. */
 export function parseKeywords(query: string): readonly Keyword[] {
   const all = new Map<string, Keyword>();
   const significant = new Map<string, Keyword>();
@@ -76,6 +81,9 @@ export function plainKeyword(text: string, word: string): Keyword {
   return { text, word, forms: [{ match: matchAny([toIndexTerm(word)]), weight: 1 }] };
 }
 
+/**
+ * A chunk is the text between spaces. `isUnspaced` marks a script without spaces between words, and `isPrefix` a trailing `*`.
+ */
 function* eachKeyword(query: string): Generator<Keyword, void> {
   for (const { text, isUnspaced, isPrefix } of splitIntoChunks(query)) {
     if (isUnspaced) {
@@ -99,6 +107,10 @@ function* eachKeyword(query: string): Generator<Keyword, void> {
   }
 }
 
+/**
+ * Builds the keyword for one word. `folded` is the word in lower case without accents, and `parts` are the pieces of an
+ * identifier such as `getUserById`.
+ */
 function wordKeyword({ text, folded, parts }: Word): Keyword {
   const whole = plainKeyword(text.toLowerCase(), folded);
   if (ACRONYM.test(text)) return { ...whole, isAcronym: true };
@@ -122,6 +134,7 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   return { ...whole, forms, fallback: [{ text: whole.text, forms: [{ match: plurals, weight: 1 }] }] };
 }
 
+/** Builds the keyword for `word*`. Long terms are indexed with `LONG_TERM_PREFIX` in front, so both variants are searched for. */
 function prefixKeyword({ text, folded }: Word): Keyword {
   const stems = ENDINGS.slice(0, folded.length < 4 ? 1 : undefined).map((ending) => toIndexTerm(folded + ending));
   const match = `("${folded}"* OR "${LONG_TERM_PREFIX}${folded}"* OR ${matchAny(stems)})`;
@@ -130,7 +143,7 @@ function prefixKeyword({ text, folded }: Word): Keyword {
 
 /**
  * Splits Chinese, Japanese or Thai text into keywords. Memories are indexed by character pairs, so a match does not depend on how
- * they would be segmented.
+ * the memory's text would be split into words.
  */
 function* segmented(run: string): Generator<Keyword, void> {
   segmenter ??= new Intl.Segmenter('und', { granularity: 'word' });
@@ -139,7 +152,8 @@ function* segmented(run: string): Generator<Keyword, void> {
   for (const word of words) {
     const bare = word.replace(/(?<=..)ー$/u, '');
     const forms = [{ match: substring(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];
-    const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0]; // 食べる finds 食べました
+    // Also search for the kanji stem, so that 食べる (eat) finds 食べました (ate).
+    const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0];
     if (root !== undefined) forms.push({ match: substring(root), weight: 0.6 });
     const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? characterPairs(word) : [];
     yield {
@@ -164,7 +178,8 @@ function* segmented(run: string): Generator<Keyword, void> {
 function koreanKeyword(word: string): Keyword {
   const bare = word.replace(KOREAN_PARTICLE, '');
   const forms = [{ match: word.length === 1 ? matchAny([word]) : substring(word), weight: 1 }];
-  // A single remaining syllable gets less weight, because the noun may only seem to end in a particle.
+  // Also search for the word without its particle. If only one syllable remains, it gets less weight, because the removed
+  // syllable may have been part of the noun.
   if (bare !== word)
     forms.push(bare.length === 1 ? { match: matchAny([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
   let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];
@@ -173,10 +188,12 @@ function koreanKeyword(word: string): Keyword {
     shorter = [{ text, forms: [{ match: substring(text), weight: 0.8 }], fallback: shorter }];
   }
   const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substring(bare.slice(-2)), weight: 0.5 }] }];
+  // These syllables end a verb. The end of a verb is only grammar, so it is not used as a fallback.
   const isCommand = /[다요까]$/.test(bare);
   return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isCommand ? shorter : [...shorter, ...rest] };
 }
 
+/** Returns an FTS5 expression for the memories that contain all character pairs of `text`. */
 function substring(text: string): string {
   const pairs = characterPairs(text).slice(0, 64);
   return pairs.length === 0 ? `"${text}"*` : matchAll(pairs);
