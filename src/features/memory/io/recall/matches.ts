@@ -1,4 +1,7 @@
-/** Looks up the keywords of a recall query in the full-text index, and scores each occurrence with BM25. */
+/**
+ * Looks up the keywords of a recall query in the full-text index, and scores each occurrence with BM25. A *row* is a memory's row
+ * id in the index. The row id also encodes the memory's approximate length, as one of `LENGTH_CLASSES` classes.
+ */
 import { compoundsWith, splitCompound } from './compounds.ts';
 import { FREQUENCIES, hourMark, filterMark, frequencyToken, TOPIC } from './document.ts';
 import { matchAny, type Corpus, type IndexFile, LENGTH_CLASSES, approximateTermCount } from './index-file.ts';
@@ -8,14 +11,18 @@ import { toIndexTerm } from './terms.ts';
 
 const K1 = 1.2;
 /**
- * BM25's length normalization `b`, interpolated by the average memory length. Among short memories, a longer one usually has more
- * information. Among documents it is more often just wordy, as the usual 0.75 assumes.
+ * BM25's length normalization `b`. It moves from `B_SHORT` to `B_LONG` as the average memory grows from `SHORT_TERMS` to
+ * `LONG_TERMS` terms. Among short memories, a longer memory usually has more information. Among documents, a longer one is more
+ * often just wordy, as the usual value of 0.75 assumes.
  */
 const [B_SHORT, B_LONG] = [0.4, 0.75];
 const [SHORT_TERMS, LONG_TERMS] = [40, 120];
 const COMPOUND_WEIGHT = 0.4;
 const FALLBACK_WEIGHT = 0.7;
-/** Compounds and topics are looked up for only this many keywords. A longer query has enough exact matches. */
+/**
+ * Only this many keywords are also looked up inside compound words and as topics (see `Matches.topics`). A longer query has
+ * enough exact matches.
+ */
 const EXPANDED_MAX = 48;
 const HOUR_MS = 3_600_000;
 
@@ -29,8 +36,9 @@ export interface Match extends Postings {
   readonly text: string;
   /** The inverse document frequency. */
   readonly rarity: number;
-  /** The rows that have the keyword itself. */
+  /** The rows that have the keyword itself, as opposed to a variant of it. */
   readonly exact: readonly number[];
+  /** Whether the keyword combines other keywords, as `e-mail` combines `e` and `mail`. */
   readonly isPhrase: boolean;
 }
 
@@ -40,9 +48,12 @@ export interface Matches {
   readonly unknown: readonly string[];
   /** The rarity of a keyword that no memory has. */
   readonly rarityMax: number;
-  /** For each keyword that is an author's name, a subject or a label, the rows that have it in that role. */
+  /**
+   * For each keyword that is a topic, the rows that have it as one. A memory's topics are its author's name, its subject, and a
+   * leading label such as `postgres:`.
+   */
   readonly topics: readonly (readonly number[])[];
-  /** The rows that were learned in the period that the query names. */
+  /** The rows that were learned in the period that the query names, such as "last week". */
   readonly dated: readonly number[];
 }
 
@@ -59,7 +70,10 @@ export function findMatches(file: IndexFile, request: MatchRequest): Matches | n
   return keywords.length === 0 ? null : new Lookup(file, request).run(keywords, findPeriod(request.text, request.now));
 }
 
-/** Builds an FTS5 expression for the memories that have any of these scopes, tags or link targets. */
+/**
+ * Builds an FTS5 expression for the memories that have any of these scopes, tags or link targets. With no names it uses the token
+ * `@`, which no memory has.
+ */
 export function filterExpression(kind: 'scope' | 'tag' | 'link', names: readonly string[]): string {
   return matchAny(names.length === 0 ? ['@'] : names.map((name) => filterMark(kind, name)));
 }
@@ -84,6 +98,7 @@ class Lookup {
   constructor(file: IndexFile, { scopes, tags }: MatchRequest) {
     this.#file = file;
     this.#corpus = file.corpus(scopes);
+    // No scope filter is needed if the searched scopes make up the whole index.
     this.#inScope = this.#corpus.isWhole ? '' : ` AND ${filterExpression('scope', scopes)}`;
     this.#filter = this.#inScope + (tags === undefined ? '' : ` AND ${filterExpression('tag', tags)}`);
   }
@@ -103,6 +118,7 @@ class Lookup {
       if (found.length + topic.length > 0 || isPhrase === true || dateWords.has(text) || isStopWord(text)) continue;
       if (!this.#isExcludedByTags(keyword)) unknown.push(text);
     }
+    // If the query is only a date, every memory from that period matches.
     if (keywords.every(({ text }) => dateWords.has(text))) {
       matches.push({ text: period!.text, rarity: 1, ...this.#postings(dated, 1, 1), exact: dated, isPhrase: false });
     }
@@ -111,10 +127,16 @@ class Lookup {
     return { matches, unknown: unknown.filter((text) => !pieces.has(text)), rarityMax: this.#rarity(0), topics, dated };
   }
 
+  /**
+   * Returns the matches for one keyword. It tries the keyword's spellings (`forms`) and the compound words that contain it. If
+   * those match nothing, it tries the keyword's fallbacks, and finally the parts of the keyword itself. Compounds are considered
+   * only if `isExpanded` is set.
+   */
   #find(keyword: Keyword, isExpanded: boolean, weight: number): readonly Match[] {
     const { text, word, forms, fallback = [], isPhrase = false } = keyword;
     const lists = forms.map((form) => ({ rows: this.#rows(form.match), weight: form.weight, count: 1 }));
     const exact = lists[0]!.rows;
+    // The index stores no term counts. Instead it has a token for "at least `count` times", for each count in `FREQUENCIES`.
     for (const count of word === undefined || exact.length === 0 ? [] : FREQUENCIES) {
       const rows = this.#rows(matchAny([frequencyToken(toIndexTerm(word!), count)]));
       if (rows.length === 0) break;
@@ -149,6 +171,7 @@ class Lookup {
     return Math.log(1 + (Math.max(0, this.#corpus.entries - count) + 0.5) / (count + 0.5));
   }
 
+  /** Computes the BM25 score of each row, for a term that occurs `count` times. */
   #postings(rows: readonly number[], weight: number, count: number): Postings {
     const { averageLength } = this.#corpus;
     const b = B_SHORT + (B_LONG - B_SHORT) * Math.min(1, Math.max(0, (averageLength - SHORT_TERMS) / (LONG_TERMS - SHORT_TERMS)));

@@ -1,7 +1,8 @@
 /**
  * Keeps the keyword search index in step with the memory's store. Commits are buffered and indexed in batches. Each commit has a
- * unique position, which the index saves. If the index is missing, damaged or at another position, it is compared with the store
- * page by page, and only the differences are indexed.
+ * *position*, a unique token, and the index saves the position of the last commit that it reflects. If the index is missing,
+ * damaged or has a different position than the store, it is compared with the store page by page, and only the differences are
+ * indexed.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
@@ -22,18 +23,21 @@ export interface MemoryIndexOptions {
   /** The index file. Null keeps the index in RAM, where the first search builds it. */
   readonly path: string | null;
   readonly records: RecordSource;
-  /** Other derived data that is notified of the store's commits. */
+  /** Other derived data, such as the embeddings, that is also notified of the store's commits. */
   readonly followers?: readonly Follower[];
 }
 
 export class MemoryIndex implements Follower {
   readonly #options: MemoryIndexOptions;
   #file: IndexFile | null = null;
-  /** The store's position before the buffered writes. `#position` is the one after them. */
+  /** The store's position before the buffered writes. `#position` is its position after them. */
   #base: string | null = null;
   #position: string | null = null;
   readonly #buffered = new Map<string, string | null>();
-  /** The last id that was compared with the store, or null if no comparison is in progress. */
+  /**
+   * The last id that was compared with the store. It is the empty string at the start of a comparison, and null if none is in
+   * progress.
+   */
   #comparedUpTo: string | null = null;
   #timer: NodeJS.Timeout | null = null;
   #closed = false;
@@ -155,7 +159,10 @@ export class MemoryIndex implements Follower {
     if (this.#options.path !== null) deleteIndexFile(this.#options.path);
   }
 
-  /** Closes the file and drops the buffered writes. The file's position tells the next step whether it missed any. */
+  /**
+   * Closes the file and drops the buffered writes. When the file is opened again, its saved position shows whether it has missed
+   * any writes.
+   */
   #release(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;

@@ -7,8 +7,8 @@ export const RERANK_COUNT = 30;
 const QUERY_CHARS_MAX = 1000;
 const TEXT_CHARS_MAX = 2000;
 /**
- * The model's order is fused with the original one, which reflects what the model does not see: conversation context, authors and
- * dates.
+ * The model's order is combined with the original order by reciprocal rank fusion. The original order, weighted by
+ * `FIRST_WEIGHT`, reflects what the model does not see: conversation context, authors and dates.
  */
 const [RANK_OFFSET, FIRST_WEIGHT] = [5, 1];
 const WARNING_EVERY_MS = 600_000;
@@ -16,6 +16,7 @@ const WARNING_EVERY_MS = 600_000;
 /** Returns one score for each text. The higher it is, the better the text answers the query. */
 export type Rerank = (query: string, texts: readonly string[]) => Promise<readonly number[]>;
 
+/** Recall results, best first. `gaps` are notes for the caller on what was not found or did not work. */
 export interface Ranked {
   readonly results: readonly Explained[];
   readonly gaps: readonly string[];
@@ -43,7 +44,7 @@ export async function rerankResults(rerank: Rerank, query: string, { results, ga
     return { results: [...ordered, ...results.slice(RERANK_COUNT)], gaps };
   } catch (error) {
     const gap = `the reranker failed, so the results keep their first order: ${truncateText(errorMessage(error), 300)}`;
-    // Also warn, because `ctx.recall` does not show gaps.
+    // Also emit a process warning, because a handler's `ctx.recall` does not return `gaps`.
     if (performance.now() - warnedAt >= WARNING_EVERY_MS) {
       warnedAt = performance.now();
       process.emitWarning(gap, 'SkeinWarning');

@@ -1,6 +1,11 @@
 /**
- * Ranks the memories that match a keyword query. Context (neighbouring memories in a conversation, author and time) changes the
- * order. It never adds a memory that has none of the keywords, and never lifts a partial match above one that has them all.
+ * Ranks the memories that match a keyword query. A memory's base score is the sum of its keyword scores. Its context changes the
+ * order: it inherits score from its *neighbours*, the memories written just before and after it in the same conversation, and it
+ * is boosted if the query names its topic or its time. Context never adds a memory that has none of the keywords, and never lifts
+ * a partial match above a memory that has all keywords.
+ *
+ * A `row` is a memory's row id in the search index, and `rowSerial` turns it into a dense array index. An entry's `content` is a
+ * hash that is equal for duplicates.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { conversationKey } from './document.ts';
@@ -8,8 +13,8 @@ import { type Entry, type IndexFile, rowSerial } from './index-file.ts';
 import { type Match, type Matches, findRow } from './matches.ts';
 
 /**
- * By distance in the author's log, the share of a neighbour's keyword score that a memory inherits. Earlier neighbours weigh
- * more, because a reply follows its topic.
+ * Pairs of a neighbour's distance in the author's log and the share of its keyword score that a memory inherits. Earlier
+ * neighbours weigh more, because a reply follows its topic.
  */
 const NEIGHBOURS = [
   [-1, 0.7],
@@ -17,9 +22,11 @@ const NEIGHBOURS = [
   [-2, 0.5],
   [2, 0.35],
 ] as const;
-const SHARED = 0.1; // the fraction of that share that applies if the memory has the keyword itself
+const SHARED = 0.1; // a memory that has the keyword itself still gains at least this fraction of the inherited score
 const NEIGHBOUR_MS = 30 * 60_000;
+/** The boost if a keyword is the memory's author, subject or leading label. */
 const TOPIC_FACTOR = 1.5;
+/** The boost if the memory was learned in the period that the query names. */
 const PERIOD_FACTOR = 2;
 const BATCH = 64;
 const CONTEXT_KEYWORDS_MAX = 32;
@@ -40,12 +47,11 @@ export class Ranking {
   readonly #file: IndexFile;
   readonly #matches: Matches;
   readonly #rarest: readonly Match[];
-  /**
-   * Arrays by serial number: the score without neighbours, the boost for author and time, and the number of exactly matched
-   * keywords.
-   */
+  /** The sum of each memory's keyword scores. Like the next two arrays, it is indexed by `rowSerial`. */
   readonly #own: Float32Array;
+  /** Each memory's boost for topic and time. */
   readonly #factor: Float32Array;
+  /** How many keywords each memory matches exactly. A complete match needs `#required` of them. */
   readonly #exact: Uint16Array;
   readonly #rows: number[] = [];
   readonly #required: number;
@@ -93,7 +99,8 @@ export class Ranking {
         for (const entry of this.#file.entriesAt(rows)) add(entry);
       }
       const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
-      // Add neighbours only once all full matches are in a batch, so that no partial match can come before one.
+      // Add the neighbours to the batch only when no complete match is left for a later batch. Otherwise a neighbour with a
+      // partial match could be yielded before a complete match.
       if (this.#required > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
         this.#loadNeighbours(best());
         for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
@@ -135,6 +142,7 @@ export class Ranking {
     return this.#exact[rowSerial(row)] === this.#required;
   }
 
+  /** Returns the score that a memory inherits from its neighbours. For each keyword, the best neighbour counts. */
   #context(entry: Entry): number {
     const neighbours = this.#neighbours(entry);
     if (neighbours.length === 0) return 0;

@@ -1,6 +1,10 @@
 /**
- * The activity `memory.recall`: finds memories by keywords, semantic similarity and links, and explains each result. Its `gaps`
- * say what was not found or searched, and why. It reads committed records (`engram`) and writes none.
+ * The activity `memory.recall`: finds memories by keywords, semantic similarity and links, and explains each result. The answer
+ * includes `gaps`: notes that say what was not found or not searched, and why. The activity reads committed memories (`engram`)
+ * and writes none.
+ *
+ * `Ranking` orders the keyword matches, and `Selection` applies the request's filters and merges duplicates. Duplicates have the
+ * same `content` hash.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { duplicateHash } from './document.ts';
@@ -16,8 +20,8 @@ import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
 
 const RESULTS_MAX = 100;
 const READ_MAX = 5000; // the most records read while looking for results that pass the filters
-const TIED_MAX = 64; // the most results kept when scores tie; confidence then decides
-const FUSED_MIN = 30; // the fewest keyword matches that are fused with the semantic ranking
+const TIED_MAX = 64; // results that tie with the last one are kept up to this total, and then ordered by confidence
+const FUSED_MIN = 30; // at least this many keyword matches are merged with the semantic ranking
 const LINKED_MAX = 200;
 const NEWEST_PAGE = 128;
 const GAPS_MAX = 16;
@@ -27,6 +31,7 @@ interface WordResult extends Explained {
   readonly row: number;
 }
 
+/** Runs a recall. `similar` is the optional semantic search, and `rerank` an optional model that reorders the best results. */
 export async function recall(
   index: MemoryIndex,
   search: memory.RecallSearch,
@@ -46,8 +51,8 @@ export async function recall(
 }
 
 /**
- * Returns a predicate for whether a memory passes the request's filters. Tags exclude the most, so they are checked first, in the
- * index.
+ * Returns a predicate for whether a memory passes the request's filters. The tag filter usually excludes the most memories, so it
+ * is checked first, using the index alone.
  */
 async function buildFilter(index: MemoryIndex, search: memory.RecallSearch): Promise<(id: string) => boolean> {
   const { tags } = search.request;
@@ -72,6 +77,7 @@ class Search {
     this.#selection = new Selection(search);
   }
 
+  /** Ranks the keyword matches, merges them with the result of the semantic search (`near`), and collects the gaps. */
   rank(near: SimilarResult, limit: number): Ranked {
     const { request, scopes, now } = this.#search;
     const { text = '', tags } = request;
@@ -82,7 +88,7 @@ class Search {
     const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
     const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
     const gaps = [...near.gaps];
-    // With semantic results, a memory may still match by meaning.
+    // If there are semantic results, say "contains", because a memory without the word may still match by meaning.
     const gapPrefix = near.ids.length === 0 ? 'no memory matches' : 'no memory contains';
     if (matches !== null && matches.unknown.length > 0) gaps.push(`${gapPrefix} ${formatWordList(matches.unknown)}`);
     for (const [reason, count] of this.#selection.rejected) {
@@ -93,6 +99,7 @@ class Search {
     return { results, gaps };
   }
 
+  /** Formats the best results, followed by the memories that are linked to them. */
   answer({ results, gaps }: Ranked): memory.Recalled {
     const { limit = 20, hops = 0 } = this.#search.request;
     const best = results.slice(0, limit);
@@ -145,6 +152,10 @@ class Search {
     return this.#search.request.tags?.some((tag) => entry?.tags.includes(tag)) === false ? null : entry;
   }
 
+  /**
+   * Merges the keyword results with the ids from the semantic search into one ranking. `coverage` is the share of the query that
+   * the best keyword match contains.
+   */
   #fused(byWords: readonly Explained[], near: readonly string[], coverage: number): readonly Explained[] {
     const results = new Map(byWords.map((each) => [duplicateHash(each.engram), each]));
     const wordOrder = [...results.keys()];

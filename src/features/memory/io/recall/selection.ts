@@ -10,8 +10,9 @@ type MemoryRecord = memory.EngramRecord;
 const COPIES_MAX = 32; // duplicates read per result, to find the authors that agree
 
 export interface Result {
-  /** The duplicate with the highest trusted confidence, or the newest of equals. */
+  /** The memory that represents the result: the duplicate with the highest trust-weighted confidence. The newest wins a tie. */
   readonly engram: MemoryRecord;
+  /** All duplicates that pass the filters, including `engram`. */
   readonly copies: readonly MemoryRecord[];
   /** The combined confidence of all authors, weighted by the caller's trust, in thousandths. */
   readonly confidence: number;
@@ -30,8 +31,8 @@ export class Selection {
   }
 
   /**
-   * Returns one result for a memory and its duplicates, or null if the request excludes them all. `isCounted` adds an exclusion
-   * to `rejected`.
+   * Returns one result for a memory and its duplicates, or null if the request excludes them all. If `isCounted` is true, such an
+   * exclusion is counted in `rejected`.
    */
   pick(duplicates: Iterable<MemoryRecord | null>, isCounted = true): Result | null {
     const assertions = new Map<string, Assertion>();
@@ -39,12 +40,15 @@ export class Selection {
     let reason: string | null = null;
     for (const record of duplicates) {
       if (record === null || !this.#scopes.has(record.scope)) continue;
+      // A `proposed` memory has not yet been agreed by the memory's consensus group.
       if (record.proposed && this.#search.isAgreedOnly === true) {
         reason ??= 'not agreed';
         continue;
       }
       const excluded = this.#exclusion(record);
       const assertion = this.#assertion(record);
+      // Each author counts once, with their most confident duplicate. A duplicate that a filter excludes still counts, unless it
+      // is archived.
       const addsConfidence = !record.archived || excluded === null;
       if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1))
         assertions.set(assertion.author, assertion);
@@ -78,7 +82,8 @@ export class Selection {
   }
 
   /**
-   * Returns the author's assertion: its confidence, capped by the authority of its sources, and the caller's trust in the author.
+   * Returns what this memory contributes to a result's confidence: the author's own confidence, capped by the reliability of the
+   * memory's sources (`authority`), and the caller's trust in the author. All values are in thousandths.
    */
   #assertion({ author, confidence, authority }: MemoryRecord): Assertion {
     const { trust } = this.#search;

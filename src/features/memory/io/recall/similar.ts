@@ -5,8 +5,9 @@ import { truncateText } from './explain.ts';
 /** Finds memories by meaning, for example in an index of embeddings. */
 export interface Similar {
   /**
-   * Returns the ids of memories in these scopes, the most similar first, optionally with `gaps` to pass on to the caller. If it
-   * rejects, recall uses keywords only and reports that. `accepts` tells whether a memory passes the request's filters.
+   * Returns the ids of memories in these scopes, the most similar first. It may instead return a `SimilarResult`, to say why the
+   * ids are incomplete. If the promise rejects, recall uses keywords only and reports the failure. `accepts` tells whether a
+   * memory passes the request's filters.
    */
   near(
     text: string,

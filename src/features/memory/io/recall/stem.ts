@@ -18,6 +18,7 @@ const IRREGULAR = suffixTable(
   failures:fail statuses:status aliases:alias buses:bus added:add adding:add tried:try tries:try flies:fly died:die dies:die
   tied:tie ties:tie analyses:analysis`,
 );
+/** `DERIVED`, `ADJECTIVAL` and `RESIDUAL` hold the suffixes of Porter's steps 2, 3 and 4. */
 const DERIVED = suffixTable(
   `ational:ate tional:tion enci:ence anci:ance izer:ize bli:ble alli:al entli:ent eli:e ousli:ous ization:ize ation:ate ator:ate
   alism:al iveness:ive fulness:ful ousness:ous aliti:al iviti:ive biliti:ble logi:log`,
@@ -52,6 +53,7 @@ export function porter(word: string): string {
   return rest.endsWith('ll') && measure(rest) > 1 ? rest.slice(0, -1) : rest;
 }
 
+/** Porter's steps 1a and 1b: removes plural endings, `-ed` and `-ing`. */
 function withoutInflection(word: string): string {
   const singular = word.replace(/(?<=ss|.i)es$|(?<!s)s$/, '');
   if (singular.endsWith('eed')) return measure(singular.slice(0, -3)) > 0 ? singular.slice(0, -1) : singular;

@@ -18,6 +18,7 @@ export interface Follower {
 
 /** Wraps a store so that it records positions and notifies the followers. */
 export function trackPosition(store: Store, followers: readonly Follower[]): Store {
+  // A random prefix, new each time the store is opened, which makes positions unique across copies of the store.
   let session = '';
   let hasPosition = false;
   return {

@@ -18,6 +18,7 @@ const CHUNK = new RegExp(
   String.raw`(${UNSPACED}+)|${LETTER}+(?:(?:[.'’\-]|_+)${LETTER}+)*(?:\+\+|(?<=\b[A-Za-z])#)?|\p{Extended_Pictographic}`,
   'gv',
 );
+/** Matches one part of an identifier: a number, an acronym or a word. */
 const PIECE = /\d+(?:\.\d+)*|\p{Lu}{2,}s(?!\p{Ll})|\p{Lu}+(?!\p{Ll})|\p{Lu}?[^\p{Lu}\d_]+/gu;
 const ACCENTS = /(?<=[\p{sc=Latn}\p{sc=Grek}\p{sc=Hebr}\p{sc=Arab}е])\p{M}+|ـ/gu;
 const LIGATURES: Readonly<Record<string, string>> = { ß: 'ss', æ: 'ae', œ: 'oe', ø: 'o', ł: 'l', đ: 'd', ı: 'i', ς: 'σ' };
@@ -30,7 +31,10 @@ export interface Chunk {
   readonly isPrefix: boolean;
 }
 
-/** A word or an identifier. `getUserById` is folded to `getuserbyid` and has four parts. A plain word has no parts. */
+/**
+ * A word or an identifier. `folded` is its lower-case form without accents. For example, `getUserById` has the folded form
+ * `getuserbyid` and four `parts`. A plain word has no parts.
+ */
 export interface Word {
   readonly text: string;
   readonly folded: string;
@@ -110,8 +114,8 @@ function normalized(text: string): string {
 }
 
 /**
- * Returns the character pairs of unspaced text, plus its last character, so that a prefix search finds any single character. For
- * Korean, it adds the first syllable instead.
+ * Returns the character pairs of unspaced text. The last character starts no pair, so it is added alone, which lets a prefix
+ * search find any single character. For Korean, the first syllable is added instead.
  */
 function unspacedTerms(run: string): readonly string[] {
   const characters = Array.from(run);

@@ -1,6 +1,7 @@
 /**
- * Computes embeddings for the queued chunks of memory text, in batches and newest first. It retries with backoff while the
- * provider fails.
+ * Computes embeddings in the background for the chunks of memory text that have none yet. The queue of chunks and their vectors
+ * are in a `VectorFile`, which the `VectorTracker` keeps in step with the memory's store. A *run* of this loop embeds batches,
+ * newest first, until the queue is empty. While the embedding provider fails, it is retried with backoff.
  */
 import { EventEmitter, once } from 'node:events';
 import { backoffMs } from '../../../../core/structures/retry.ts';
@@ -26,7 +27,7 @@ export class Backfill {
   #retry: NodeJS.Timeout | null = null;
   #failures = 0;
   #verifiedAt = -Infinity;
-  /** Counts replacements of the model, so that no vector of the previous one is stored. */
+  /** Incremented when the model is replaced, so that a batch that is still in flight does not store vectors of the old model. */
   #generation = 0;
 
   constructor(embedder: Embedder, tracker: VectorTracker, closed: AbortSignal, onFailure: (error: unknown) => void) {
@@ -78,6 +79,7 @@ export class Backfill {
     this.#verifiedAt = -Infinity;
   }
 
+  /** Whether the vector has the same length as `probe`, the stored model's vector for a fixed text. */
   hasModelDimensions(vector: Vector): boolean {
     return vector.length === this.#tracker.file.model?.probe.length;
   }
@@ -111,7 +113,8 @@ export class Backfill {
     const generation = this.#generation;
     const pending = file.pending(BATCH_MAX);
     const memories = new Map([...new Set(pending.map(({ id }) => id))].map((id) => [id, this.#tracker.read(id)]));
-    // Update the file first, because the memory's store can be one commit ahead of it.
+    // Bring the vector file up to date with these memories first, because the memory's store can be one commit ahead of that
+    // file.
     file.transaction(() => memories.forEach((memory, id) => file.update(id, memory)));
     const chunks = pending.filter(({ id, digest }) => memories.get(id)?.chunks.has(digest));
     const texts = chunks.map(({ id, digest }) => memories.get(id)!.chunks.get(digest)!);
@@ -120,6 +123,7 @@ export class Backfill {
       this.expireVerification(); // check whether the provider is broken before marking these texts as rejected
       await this.verify(this.#closed);
     }
+    // Discard the vectors if the file or the model was replaced during the request.
     if (file !== (await this.#tracker.current()) || generation !== this.#generation) return;
     if (vectors.some((vector) => vector !== null && !this.hasModelDimensions(vector)))
       throw this.#embedder.invalid('vectors of different lengths');

@@ -12,10 +12,11 @@ import { cosine, isZero, mean, quantize, type Vector } from './vector.ts';
 export const BATCH_MAX = 32;
 const DIMENSIONS_MAX = 16_384;
 const DIVISIBLE_BYTES = 96; // a shorter text cannot have been rejected for its length, so it is not split
-const REQUEST_TIMEOUTS = 12; // a background request's timeout, as a multiple of a recall's
-const GROW_AFTER = 64; // successful requests, after which a reduced batch size doubles
-const SAME_COSINE = 0.98; // one model's results vary slightly with the batch and the hardware
+const REQUEST_TIMEOUTS = 12; // the timeout of one provider request, as a multiple of `timeoutMs`
+const GROW_AFTER = 64; // after this many successful requests, a reduced batch size doubles
+const SAME_COSINE = 0.98; // vectors this similar count as equal, because a model's results vary with the batch and the hardware
 const BYTES_PER_TOKEN = 4; // for a provider that reports no usage
+/** Fixed texts that are embedded to identify a model and to test whether the provider works. */
 const PROBE = 'The quick brown fox jumps over the lazy dog.';
 const OTHER_PROBE = 'Prices rose by three percent last year.';
 
@@ -90,6 +91,7 @@ export class Embedder {
     return new EmbeddingError('unavailable', `${this.options.provider.label} returned ${what}`);
   }
 
+  /** Embeds the texts. A batch that is too large, or that the provider rejects, is split in halves recursively. */
   async #embed(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[]> {
     if (texts.length === 0) return [];
     const inHalves = async (): Promise<readonly (Vector | null)[]> => {
@@ -103,7 +105,7 @@ export class Embedder {
     if (texts.length > batchMax) return inHalves();
     const vectors = await this.#attempt(texts, prefix, signal);
     if (vectors !== null) return vectors;
-    await this.#probe(PROBE, signal); // throws if the texts are not the cause
+    await this.#probe(PROBE, signal); // throws if the provider also fails on a harmless text
     if (texts.length === 1) return [await this.#embedRejected(texts[0]!, prefix, signal)];
     const rejections = this.#rejections;
     const halves = await inHalves();
@@ -112,7 +114,7 @@ export class Embedder {
   }
 
   /**
-   * Retries a rejected text. One that may be too long is split, and gets the mean of its parts' vectors. A short one gets a
+   * Retries a text that the provider rejected. A long text is split, and gets the mean of its parts' vectors. A short text gets a
    * second attempt.
    */
   async #embedRejected(text: string, prefix: string, signal: AbortSignal): Promise<Vector | null> {
