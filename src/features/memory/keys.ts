@@ -10,7 +10,7 @@ import { deriveMasterKey, openCrypto, openSeed, SegmentKeys, type SegmentResolve
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, memoryHostName, resolvePassphrase, readOrCreate } from './names.ts';
-/** The name of the signing seed in an encrypted memory's key file. */
+/** The name under which the seed of the signing key is stored in an encrypted memory's key file. */
 export const AUTHOR = 'author';
 
 /** The address and keys by which other replicas know a memory. */
@@ -64,8 +64,9 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
 }
 
 /**
- * Selects the encryption key (segment) of a record. The operations of one scope share a key, as do the memory entries of one log.
- * Other records use their table's key.
+ * Returns the name of the encryption key (the *segment*) for a record. In the `log` table, the first 16 characters of a record's
+ * key identify the scope, so a scope's operations share an encryption key. In the table of memories, they identify the log, so
+ * the memories from one log share an encryption key. All other records use one encryption key per table.
  */
 export const encryptionSegment: SegmentResolver = (actor, table, key) =>
   actor === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)

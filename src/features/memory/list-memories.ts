@@ -1,4 +1,4 @@
-/** Lists the memories of a state directory without opening them: the default one, and those opened with a `host` name. */
+/** Lists the memory stores of a state directory without opening them: the default store, and those opened with a `host` name. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
@@ -11,8 +11,9 @@ export interface StoredMemory {
   /** The `host` option that opens it, or null for the default memory. */
   readonly host: string | null;
   readonly realm: string;
-  /** Its name in `skein verify --all`. */
+  /** The name of its ledger, as `skein verify --all` prints it. */
   readonly ledger: string;
+  /** The path of its database file. */
   readonly store: string;
   /** The process that has it open, or null. */
   readonly pid: number | null;

@@ -1,4 +1,10 @@
-/** Operations on a memory's files that do not open it: reading, deleting, rekeying and purging erased records. */
+/**
+ * Operations on the files of a memory store that is not open: reading its records, deleting it, rekeying it and purging erased
+ * records.
+ *
+ * An encrypted store has one key for each *segment* of its records (see `encryptionSegment` in `keys.ts`). Rotating a segment's
+ * key re-encrypts those records and destroys the old key.
+ */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
@@ -31,8 +37,8 @@ export const BUSY_MS = 10_000; // another command normally holds the memory for 
 const BUSY_AGAIN_MS = 50;
 
 /**
- * The file that records the last run that was learned from. It survives the deletion of all memories, so that old runs are not
- * learned again.
+ * The file that records the last run from whose results memories were learned. It survives the deletion of all memory stores, so
+ * that nothing is learned from old runs again.
  */
 const RUNS_FORGOTTEN_FILE = 'runs-forgotten';
 
@@ -56,10 +62,11 @@ export function forgetMemory(options: MemoryOptions): void {
     if (existsSync(secret)) shred(secret);
   removeIndex(join(directory, `${name}.index`));
   removeVectors(join(directory, `${name}.vectors`));
-  // A fleet's `ctx.learn` requests that are not stored yet.
+  // Delete a fleet's `ctx.learn` requests that are not stored yet.
   rmSync(join(directory, `${name}.pending`), { recursive: true, force: true });
   rmSync(groupPath(home, name), { force: true });
   if (host === undefined) rmSync(join(directory, 'host'));
+  // If this was the last memory store, delete the whole directory, or everything in it but `RUNS_FORGOTTEN_FILE`.
   if (hasMemory(home) || hostNames(home).length > 0) return;
   const all = existsSync(join(directory, RUNS_FORGOTTEN_FILE))
     ? readdirSync(directory).filter((file) => file !== RUNS_FORGOTTEN_FILE)
@@ -83,8 +90,8 @@ function holderProcessId(options: MemoryOptions): number | null {
 }
 
 /**
- * Waits until no process has the memory open. Call it before reading the keys: reading can encrypt the signing key, and a process
- * that closes the memory can rotate them.
+ * Waits until no process has the memory open. Call it before reading the keys, for two reasons: reading them with a passphrase
+ * encrypts a signing key that was not encrypted yet, and a process that closes the memory can rotate them.
  */
 function whenClosed(options: MemoryOptions): Promise<void> {
   const check = async (): Promise<void> => {
@@ -134,8 +141,9 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
 }
 
 /**
- * Purges the records that `shouldDrop` selects (by default, the markers left by erasures) and rotates the affected keys, which makes
- * old copies of the store unreadable. With `all`, rotates every key.
+ * Purges the records that `shouldDrop` selects, and rotates the affected keys, which makes old copies of the store unreadable. By
+ * default it purges the markers that erasures leave for each affected scope. If `all` is true, it rotates every key, even if
+ * there is nothing to purge.
  */
 export async function purgeAndRotate(
   { home, realm = MEMORY_REALM }: MemoryOptions,
@@ -146,7 +154,7 @@ export async function purgeAndRotate(
 ): Promise<void> {
   const host = hostIdFromAddress(address);
   const sealing = keys === null ? null : { keys, segmentOf: encryptionSegment };
-  // An unencrypted store needs no records rewritten, so its large tables are not read.
+  // To purge only markers from an unencrypted store, no other record has to be rewritten, so the large tables are not read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
   const unread = keys === null && shouldDrop === isErasureMark ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
   await renewStore(
@@ -176,8 +184,9 @@ function isErasureMark({ table }: StoredWrite): boolean {
 }
 
 /**
- * Returns a predicate for the encryption keys (segments) that may have covered erased text: those of the erased scopes, and those
- * that belong to no scope.
+ * Returns a predicate for the segments that may have held erased text: the segments of the erased scopes' operations and
+ * memories, and every segment that belongs to no scope. The key of an `erased` record is a scope's 16-digit id, and a `log`
+ * record's key starts with `<scope id>/<log id>`.
  */
 function affectedSegments(records: readonly StoredWrite[], erased: readonly StoredWrite[]): (segment: string) => boolean {
   const scopes = new Set(erased.map(({ key }) => key));

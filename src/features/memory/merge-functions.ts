@@ -1,6 +1,7 @@
 /**
- * Wraps the user's functions for resolving memory conflicts. One that fails leaves the conflict open and is reported as a process
- * warning.
+ * Wraps the user's functions for resolving memory conflicts: `onConflict`, and the custom rules in `config.conflicts`. A conflict
+ * is a memory with concurrent revisions, called its *sides*. A *verdict* resolves it, by choosing a side or giving a new text. If
+ * a user's function fails, the conflict stays open and a process warning is emitted.
  */
 import { runInNewContext } from 'node:vm';
 import { memory } from '../../core/contracts/index.ts';
@@ -19,6 +20,7 @@ type CustomRule = Extract<ConflictRules['value'], object>['custom'];
 
 const guardedRules = new WeakSet<CustomRule>();
 
+/** Wraps `onConflict`, so that an exception or an invalid result becomes a warning and the result null. */
 export function guardedMerge(merge: MergeFunction): MergeFunction {
   return async (conflict) => {
     const { id } = conflict;
@@ -51,6 +53,7 @@ export function checkedRules(owner: string, given: Partial<ConflictRules>): Conf
   return { ...DEFAULTS.conflicts, ...(Object.fromEntries(guarded) as Partial<ConflictRules>) };
 }
 
+/** Returns why a result of `onConflict` is invalid, as the end of a sentence, or null if it is valid. */
 function verdictProblem(verdict: unknown, { id, sides }: memory.ConflictToMerge): string | null {
   const { ask, side, take, text } = (verdict ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof ask === 'string') return null;
@@ -63,8 +66,8 @@ function verdictProblem(verdict: unknown, { id, sides }: memory.ConflictToMerge)
 }
 
 /**
- * Wraps a custom rule with a timeout and a check of its result. It returns an empty string on failure, and is not called again
- * for the same revisions.
+ * Wraps a custom rule with a timeout and a check of its result. If the rule fails, the wrapper returns an empty string, and does
+ * not call the rule again for the same revisions.
  */
 function guardedRule(kind: string, custom: CustomRule): CustomRule {
   if (guardedRules.has(custom)) return custom;

@@ -1,4 +1,7 @@
-/** Waits to open a memory that another process, its holder, has open. */
+/**
+ * Waits to open a memory that another process, its *holder*, has open. A holder is *brief* if it opened the memory for one short
+ * task, such as a CLI command.
+ */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../core/ports/index.ts';
@@ -10,7 +13,7 @@ const HOLDER_MS = 10_000; // how long to wait for one long-running holder, which
 const TOTAL_MS = 120_000; // the overall limit, which allows for a long command such as a sync, or a queue of commands
 const RETRY_MS = 50;
 
-/** Retries `open` while the memory is in use, and asks a command that has it open to hand it over. */
+/** Retries `open` while the memory is in use, and asks a brief holder to close it. */
 export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOptions): Promise<T> {
   const wait = new Wait(options);
   /* oxlint-disable no-await-in-loop -- sequential retries */
@@ -19,7 +22,8 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
       return await open();
     } catch (cause) {
       if (cause instanceof EmptyStoreError && (await wait.pause(false))) continue;
-      if (!isBusy(cause) || options.onWanted !== undefined) throw cause; // a connection calls the holder instead of waiting
+      // `connectMemory` sets `onWanted`, and calls the holder instead of waiting.
+      if (!isBusy(cause) || options.onWanted !== undefined) throw cause;
       const holder = await findHolder(options, true).catch(() => null);
       if (await wait.pause(holder?.brief === true)) continue;
       if (holder === null || holder.brief) throw cause;
@@ -30,7 +34,7 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
   /* oxlint-enable no-await-in-loop */
 }
 
-/** The deadline of one wait. It is extended, up to `TOTAL_MS`, while the holder changes or is only running a short command. */
+/** The deadline for opening. It is extended, up to `TOTAL_MS`, whenever the holder changes or is brief. */
 export class Wait {
   readonly #options: MemoryOptions;
   readonly #start = performance.now();

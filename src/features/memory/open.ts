@@ -1,6 +1,10 @@
 /**
- * Opens a memory: a host with the `memory` actor, its search index and its encryption. On disk, `<home>/memory/` holds the host
- * name, the keys and the index, and `<home>/hosts/<id>/store.db` the records.
+ * Opens a memory store: a host with the `memory` actor, its search index and its encryption. On disk, `<home>/memory/` holds the
+ * host name, the keys and the index, and `<home>/hosts/<id>/store.db` the records.
+ *
+ * Erased text is removed in two stages. Soon after an erasure, a *scrub* rewrites the database and the indexes without it. When
+ * the memory closes, a *purge* deletes the erasure's marker (in `ERASED_TABLE`) and rotates the encryption keys that covered the
+ * text.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { randomInt } from 'node:crypto';
@@ -37,7 +41,7 @@ import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { createDamageHandler } from './storage/repair.ts';
 
-// A scrub rewrites the files to remove erased text, so it waits to batch erasures unless a caller needs it.
+// A scrub is slow, so it waits this long for further erasures, unless a caller is waiting for it.
 const SCRUB_DELAY_MS = 1000;
 
 export type { Memory, Placing } from './client.ts';
@@ -82,6 +86,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const id = hostIdFromAddress(identity.address);
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
+  // The embeddings for semantic recall. The list names the halt scopes that pause embedding.
   const vectors = new Vectors(options, { path: join(home, 'memory', `${identity.name}.vectors`), keys, records }, [
     `host/${id}`,
     `host/${realm}/${id}`,
@@ -89,10 +94,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   ]);
   const index = new MemoryIndex({ path: keys === null ? path : null, records, followers: [vectors.follower] });
   const metrics = new MemoryMetrics();
+  // Carries messages to peers that sync over a byte stream, such as `ssh`.
   const streams = new StreamBus(options);
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
   const sharing = options.redis === undefined ? options.shared : redisSharing(options.redis, realm, agent, passphrase);
+  // The connection to a shared store, such as Redis, through which replicas sync. Null if there is none.
   const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => client.settled());
   store.onDamaged = createDamageHandler(home, opened.promise, metrics);
   let file: SqliteStore | null = null;
@@ -111,9 +118,10 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     isScrubPending = true;
     skipDelay = new AbortController();
     scrubbing = scrubbing.catch(() => {}).then(scrub);
-    scrubbing.catch(() => {}); // `erase` reports the error
+    scrubbing.catch(() => {}); // not lost: the caller of `erase` awaits `scrubbing` and gets the error
   };
   const hasErased = (): boolean => records.scan(memory.ERASED_TABLE, { limit: 1 }).length > 0;
+  // Called after each commit, and with `loaded` set for the records that are read at startup.
   const committed = (writes: readonly RecordWrite[], loaded: boolean): void => {
     if (link !== null && writes.some(({ table }) => table === 'log')) link.changed();
     if (!loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) scrubSoon();
@@ -122,6 +130,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     skipDelay.abort();
     return scrubbing;
   };
+  // Resolves when erasures have reached the shared store and the local files are scrubbed.
   const scrubbed = async (): Promise<void> => {
     await link?.sync();
     await scrubNow();
@@ -189,6 +198,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     throw error;
   });
   opened.resolve(host);
+  // Runs the purge, once the host has closed. `exposed` means that an encrypted store still has records in plain text, in which
+  // case all keys are rotated.
   const settled = async (): Promise<void> => {
     await vectors.close();
     if (!hasErased() && !store.exposed) return;
@@ -223,8 +234,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   }
   if (hasErased()) scrubSoon(); // the last process may have been killed between an erasure and its scrub
   acceptStreams(client, streams);
-  // Do not follow other instances under PBFT: any holder of the realm's key could claim to be one, and receive this agent's
-  // private scope.
+  // Sync with the agent's other running instances, except in a PBFT group. Its members do not trust each other, and any holder of
+  // the realm's key could claim to be an instance and receive this agent's private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')
     streams.onClose(await followInstances(client, host.register, records, options));
   ready.resolve(client);
@@ -251,9 +262,9 @@ function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> 
 }
 
 /**
- * Returns a gate that follows the active policy, even one that is first activated later. A policy can only restrict the access
- * that scope names allow. Effects are checked without their input, because the gate logs it, and search terms must not outlive
- * the erased memories that they matched.
+ * Returns a policy gate that follows the active policy, even one that is first activated later. A policy can only restrict the
+ * access that a scope allows by itself. Effects are checked without their input, because the gate logs that input, and a logged
+ * search query could reveal a memory after its erasure.
  */
 function createPolicyCheck(home: string): Gate {
   const files = new PolicyFiles(home);
@@ -262,7 +273,7 @@ function createPolicyCheck(home: string): Gate {
     { ...own, kind: 'message' },
     { ...own, kind: 'effect' },
   ]);
-  const opened = openActiveGate(files, ownWork, () => []); // memory uses built-in contracts only
+  const opened = openActiveGate(files, ownWork, () => []); // no user contracts are passed, because memory uses only built-in ones
   if (!opened.ok) throw new CannotStart(opened.problem);
   const gate = opened.value;
   return {

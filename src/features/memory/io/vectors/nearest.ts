@@ -1,4 +1,8 @@
-/** Exact nearest-neighbour search in a vector file, with sqlite-vec's distance function if that package is installed. */
+/**
+ * Exact nearest-neighbour search in a vector file, with sqlite-vec's distance function if that package is installed. A memory has
+ * one vector for each chunk of its text, and its closest vector counts. The table is scanned in pages, ordered by the row number
+ * `n`.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { cosine, fromBytes, toBytes, type Vector } from './vector.ts';
 import type { VectorFile } from './vector-file.ts';
@@ -11,6 +15,7 @@ export interface Hit {
   readonly similarity: number;
 }
 
+/** The result of `distanceExpression` for each file, which must be set up only once per connection. */
 const distances = new WeakMap<VectorFile, Promise<string>>();
 
 /** Returns the `limit` most similar memories in `scopes` that pass `accepts`, best first. */

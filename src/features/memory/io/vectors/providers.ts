@@ -36,7 +36,10 @@ export class EmbeddingError extends Error {
   override readonly name = 'EmbeddingError';
   /** `input` means that one of the texts may be the cause. */
   readonly kind: 'input' | 'timeout' | 'unavailable';
-  /** The provider's own explanation. It can quote the input, so it is shown only for a text that is not the user's. */
+  /**
+   * The provider's own explanation. It can quote the input text, so it is shown only if that was a fixed test text and not a
+   * user's text.
+   */
   readonly detail: string;
   readonly retryAfterMs: number;
 
@@ -154,8 +157,8 @@ function errorExplanation(body: ReturnType<typeof parseJsonObject>): string {
 }
 
 /**
- * Returns the embeddings in input order. The entries of `data` may come in any order, and some servers omit `index`, always or
- * when it is 0.
+ * Returns the embeddings in input order. The entries of `data` may come in any order. Some servers never send `index`, and others
+ * omit it when it is 0.
  */
 function inOrder(data: unknown): unknown {
   if (!Array.isArray(data)) return null;

@@ -1,6 +1,10 @@
 /**
- * Semantic search over a memory's embeddings. It bounds the time that a recall waits for the model, and reports what it could not
- * search as `gaps`.
+ * Semantic search over a memory's embeddings. It limits the time that a recall waits for the embedding model, and reports what it
+ * could not search in `gaps`, a list of notes for the caller.
+ *
+ * Memories are embedded in chunks. The `VectorTracker` queues new chunks in the vector file, where they are *pending* and
+ * numbered in order (`n`). `Backfill` embeds the pending chunks in the background, and verifies that the provider still serves
+ * the model that made the stored vectors.
  */
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { Similar, SimilarResult } from '../recall/similar.ts';
@@ -36,6 +40,7 @@ export class SemanticIndex implements Similar {
   readonly #tracker: VectorTracker;
   readonly #backfill: Backfill;
   readonly #closed: AbortSignal;
+  /** Whether the memory is open for one short task only. It then embeds only on demand, and emits no warnings. */
   readonly #isBrief: boolean;
   #verifying: Promise<void> | null = null;
   #pause: { readonly until: number; readonly error: EmbeddingError } | null = null;
@@ -51,6 +56,7 @@ export class SemanticIndex implements Similar {
     this.#backfill = new Backfill(embedder, tracker, closed, (error) => this.#failed(error));
   }
 
+  /** Starts embedding the pending chunks in the background. */
   wake(): void {
     if (!this.#isBrief) this.#backfill.wake();
   }
@@ -87,8 +93,8 @@ export class SemanticIndex implements Similar {
           file.requeueRejected();
           this.#backfill.expireVerification();
         }
-        // Verify the model here only if nothing is pending. A backfill run does it itself, and outlasts `timeoutMs`, so it also
-        // notices a provider that never answers.
+        // Verify the model here only if nothing is pending. Otherwise the backfill verifies it, and because the backfill
+        // continues after `timeoutMs`, it also notices a provider that never answers.
         if (file.pending(1).length === 0)
           await this.#backfill.verify(signal).catch((error: unknown) => (failure = signal.aborted ? null : error));
         if (failure !== null) return;
@@ -112,10 +118,12 @@ export class SemanticIndex implements Similar {
   async #embedQuery(text: string, signal: AbortSignal): Promise<Vector> {
     this.#verifying ??= this.#backfill.verify(signal).finally(() => (this.#verifying = null));
     const [verified, embedded] = await Promise.allSettled([this.#verifying, this.#embedder.query(text, signal)]);
-    if (verified.status === 'rejected') throw verified.reason; // preferred, because its message has the provider's explanation
+    // Throw this error first, because its message includes the provider's explanation.
+    if (verified.status === 'rejected') throw verified.reason;
     if (embedded.status === 'rejected') throw embedded.reason;
     const query = embedded.value;
     if (query === null) throw this.#embedder.invalid('no vector for the query');
+    // A vector of another length means that the provider may have changed its model, which is then verified again.
     if (this.#backfill.hasModelDimensions(query)) return query;
     this.#backfill.expireVerification();
     await this.#backfill.verify(signal);

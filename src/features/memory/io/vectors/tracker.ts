@@ -1,7 +1,10 @@
 /**
- * Keeps the vector file in step with the committed memories, whether or not an embedding model is configured. Each commit has a
- * unique position, and the file saves the last one when it closes. If that differs from the store's position on opening, the file
- * is compared with all memories. Unchanged text is not embedded again.
+ * Keeps the vector file, which holds the memories' embeddings and the queue of text still to embed, in step with the committed
+ * memories. It does so whether or not an embedding model is configured.
+ *
+ * Each commit of the memory's store has a *position*, a unique token. The vector file saves the last position when it closes. If
+ * that differs from the store's position at the next start, the file is compared with all memories, page by page. Unchanged text
+ * is not embedded again.
  */
 import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -13,7 +16,7 @@ import { type Chunked, embeddingChunks } from './chunks.ts';
 import { isDamage, removeVectors, VectorFile } from './vector-file.ts';
 
 const PAGE = 256;
-const FLUSH_MS = 50; // changes within this time share a transaction and a request
+const FLUSH_MS = 50; // changes within this time share one transaction and one embedding request
 
 export interface VectorTrackerOptions {
   readonly path: string;
@@ -28,8 +31,12 @@ export class VectorTracker implements Follower {
   readonly #changes = new Map<string, string | null>();
   #file: VectorFile | null = null;
   #state: 'starting' | 'started' | 'closed' = 'starting';
-  /** The id up to which the file has been compared with the store, or null if no comparison is needed. */
+  /**
+   * The id up to which the file has been compared with the store. It is the empty string at the start of a comparison, and null
+   * if none is needed.
+   */
   #comparedTo: string | null = null;
+  /** The store's position when it was opened, before the buffered changes. `#position` is its latest position. */
   #openedAt: string | null = null;
   #position: string | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -60,7 +67,8 @@ export class VectorTracker implements Follower {
     const isKnown = position === this.#position;
     this.#position = position;
     if (this.#state === 'starting' && this.#changes.size === 0) this.#openedAt = position;
-    else if (!isKnown) this.#invalidate(); // a commit that was reported as failed did reach the store
+    // The store was reloaded at an unknown position, so a commit that seemed to fail was stored.
+    else if (!isKnown) this.#invalidate();
   }
 
   committed(writes: readonly RecordWrite[], position: string): void {
@@ -115,7 +123,7 @@ export class VectorTracker implements Follower {
     try {
       if (this.#file !== null) (await this.current()).position = this.#position;
     } catch (error) {
-      this.recover(error); // otherwise the next opening compares the file with the store
+      this.recover(error); // the position is not saved, so the next start compares the file with the store
     } finally {
       this.#state = 'closed';
       clearTimeout(this.#timer ?? undefined);
@@ -149,6 +157,7 @@ export class VectorTracker implements Follower {
     this.#comparedTo = last;
   }
 
+  /** Drops the buffered changes, and schedules a full comparison with the store instead. */
   #invalidate(): void {
     this.#changes.clear();
     this.#comparedTo = '';

@@ -1,7 +1,10 @@
 /**
- * The SQLite file with a memory's embedding vectors, and the queue of text chunks that have none yet. It has only ordinary tables
- * and stores digests instead of text, so a process without sqlite-vec or a model can erase from it. In an encrypted memory,
- * vectors and digests are encrypted.
+ * The SQLite file with a memory's embedding vectors. Each memory's text is split into chunks. The table `chunk` lists them, each
+ * as pending (queued for embedding), embedded, or rejected by the model. The table `vector` holds the embeddings.
+ *
+ * The file has only ordinary tables and stores digests instead of text, so a process without the sqlite-vec extension or a model
+ * can still erase from it. In an encrypted memory, vectors and digests are encrypted, and searches use a decrypted copy in RAM
+ * (`decrypted.vector`).
  */
 import { closeSync, existsSync, openSync, rmSync } from 'node:fs';
 import { DatabaseSync, type SQLInputValue, type SQLOutputValue, type StatementSync } from 'node:sqlite';
@@ -11,9 +14,13 @@ import type { Chunked } from './chunks.ts';
 import type { Fingerprint } from './embedder.ts';
 import { fromBytes, toBytes, type Vector } from './vector.ts';
 
-/** The segment of the key file whose keys encrypt vectors. Only `purgeVectors` may rotate it. */
+/**
+ * The name of the key that encrypts vectors. A memory's key file (`SegmentKeys`) has one rotatable key for each such *segment* of
+ * its data. Only `purgeVectors` may rotate this one.
+ */
 export const VECTOR_SEGMENT = 'vectors';
 
+/** The version of the file format. */
 const LAYOUT = 1;
 const PAGE = 1024;
 const [PENDING, EMBEDDED, REJECTED] = [0, 1, 2];
@@ -45,7 +52,7 @@ export class VectorFile {
   readonly database: DatabaseSync;
   readonly #keys: SegmentKeys | null;
   readonly #statements = new Map<string, StatementSync>();
-  /** The vectors up to this number are in `decrypted.vector`. */
+  /** The vectors up to this row number have been copied to `decrypted.vector`. */
   #decryptedTo = 0;
 
   /**
@@ -76,6 +83,7 @@ export class VectorFile {
         this.database.exec(
           `ATTACH ':memory:' AS decrypted; CREATE TABLE decrypted.vector (n INTEGER PRIMARY KEY, ${VECTOR_COLUMNS})`,
         );
+      // `key-check` is an encrypted empty value that shows whether the keys fit. A file without it is not encrypted yet.
       const check = this.#setting('key-check');
       if (check !== null && (keys?.open(VECTOR_SEGMENT, '', check) ?? null) === null) throw new UndecryptableError();
       if (check === null && keys !== null) {
@@ -97,6 +105,7 @@ export class VectorFile {
     this.#set('position', JSON.stringify(value));
   }
 
+  /** The model that made the stored vectors: its name, and its vector for a fixed text (`probe`). */
   get model(): Fingerprint | null {
     const [name, probe] = [this.#setting('model'), this.#setting('probe')];
     return name === null || probe === null ? null : { name, probe: fromBytes(Buffer.from(probe, 'base64')) };
@@ -246,6 +255,7 @@ export class VectorFile {
     return this.#keys === null ? ['main.vector'] : ['main.vector', 'decrypted.vector'];
   }
 
+  /** Rewrites every digest and vector under the current key. `read` returns the plain bytes of a stored value. */
   #encryptAll(keys: SegmentKeys, read: (id: string, stored: Uint8Array) => Uint8Array): void {
     this.transaction(() => {
       for (const [table, column] of [
