@@ -26,7 +26,10 @@ export interface MemoryOptions {
   readonly host?: string;
   /** Conflict rules, sync interval, discovery, quotas and retention. */
   readonly config?: Partial<Omit<MemoryConfig, 'conflicts'>> & { readonly conflicts?: Partial<ConflictRules> };
-  /** `machine`: sync shared scopes with the other hosts of this state directory. Default: `none`, unless it is in a consensus group. */
+  /**
+   * With `machine`, shared scopes sync with the other hosts of this state directory. Default: `none`, or `machine` for a member
+   * of a consensus group.
+   */
   readonly peers?: 'machine' | 'none';
   /**
    * A NATS server, such as `nats://10.0.0.5:4222`. The agent's instances then sync live on all machines that reach the server and have
@@ -36,8 +39,9 @@ export interface MemoryOptions {
   /** How many replicas a read or a write waits for. A call that does not reach them rejects with `MemoryRefused`. Default: none. */
   readonly consistency?: Consistency;
   /**
-   * Joins a group whose members must agree before a universal memory is recalled. The group is stored, so it applies to every later
-   * opening too, and cannot be changed. The members connect over `nats`, or else within this state directory.
+   * Joins a group of replicas that must agree on a memory in the scope `universal` before it can be recalled. The group is
+   * stored, so it also applies whenever the memory is opened later, and it cannot be changed. The members connect over `nats`, or
+   * else within this state directory.
    */
   readonly consensus?: ConsensusGroup;
   /** A Redis or Valkey server, as `redis://` or `rediss://` URL, through which replicas sync without being open at the same time. */
@@ -46,7 +50,7 @@ export interface MemoryOptions {
   readonly shared?: Sharing;
   /** @internal Lists a fleet's `ctx.learn` requests that are not stored yet. Default: reads those in the state directory. */
   readonly unlearned?: () => Promise<readonly PendingLearnRequest[]>;
-  /** @internal The budget and the halt scopes of the fleet that owns the memory. */
+  /** @internal The budget and the halt scopes that limit embedding requests. They are those of the fleet that owns the memory. */
   readonly embeddingLimits?: EmbeddingAccount & { readonly haltScopes: readonly string[] };
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
   /** Turns on semantic recall: a local model, an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
@@ -59,19 +63,28 @@ export interface MemoryOptions {
   readonly yjs?: { mergeUpdatesV2(updates: Uint8Array[]): Uint8Array };
   /** Encrypts the memory at rest. Default: the environment variable `SKEIN_MEMORY_KEY`; no encryption if that is unset. */
   readonly passphrase?: string;
-  /** The number of idempotency keys that are cached in memory. It does not limit writes. See `openHost`. */
+  /** The number of idempotency keys that are cached in RAM. It does not limit writes. See `openHost`. */
   readonly idempotencyKeysMax?: number;
-  /** Called on one replica for each conflict that no rule resolves. Returns the merged text or a verdict. If it fails or returns nothing, the conflict stays open. */
+  /**
+   * Called on one replica for each conflict that no rule resolves. Returns the merged text, or a choice such as `{ side: 0 }`. If
+   * it fails or returns nothing, the conflict stays open.
+   */
   readonly onConflict?: MergeFunction;
   /** Called when a conflict has been resolved. */
   readonly onResolved?: (resolved: memory.Resolved) => void;
-  /** Answers other agents' `ask` calls. Without it, a question appears in the agent's context until it times out. */
+  /**
+   * Answers the questions that other agents send with `Memory.ask`. Without this callback, a question appears in the result of
+   * `buildContext` until it times out.
+   */
   readonly onAsked?: (from: string, question: string) => string | Promise<string>;
   /** Called when the memory has stopped permanently, for example because its store is damaged. Default: a process warning. Later calls reject. */
   readonly onFailed?: (error: Error) => void;
   /** @internal The memory is open for one short task, so a process that needs it exclusively waits for it to close. */
   readonly brief?: boolean;
-  /** @internal Called when another process waits to open the memory. With it, `openMemory` does not wait for others. */
+  /**
+   * @internal Called when another process waits to open the memory. If it is set, `openMemory` fails at once when the memory is
+   * in use, instead of waiting.
+   */
   readonly onWanted?: () => void;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Reads the files of memories that are not stored yet: a fleet's pending `ctx.learn` requests, and the proposals of coding
- * agents. An erasure does not change pending requests, so it has to report them.
+ * Reads the files of memories that are not stored yet. These are a fleet's pending `ctx.learn` requests, and the memories that
+ * coding agents have proposed during a run. An erasure deletes matching proposals. It leaves pending requests alone, and only
+ * reports them.
  */
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * The RPC protocol by which other processes call the process that has a memory open (the holder), over its host's command socket.
- * Only the same operating system user can reach that socket. `connection.ts` adds failover.
+ * The RPC protocol by which other processes call the process that has a memory open (the *holder*), over its host's command
+ * socket. Only the same operating system user can reach that socket. For an encrypted memory, each request also carries a hash of
+ * the passphrase (`proof`). `connection.ts` adds failover to a new holder.
  */
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
@@ -51,6 +52,7 @@ export const METHODS = [
   'agreement',
 ] as const;
 
+/** The write requests that can be sent to the memory actor remotely, through the method `say`. */
 const INTENTS: readonly Contract[] = [
   memory.LearnIntent,
   memory.ReviseIntent,
@@ -78,7 +80,10 @@ export interface Holder extends Pick<Memory, 'agent' | 'card'> {
 /** The result of a call. Null if the memory was closed or its process ended first: the call may or may not have been applied. */
 export type CallResult = { readonly value: unknown } | null;
 
-/** Runs one call on an open memory. */
+/**
+ * Runs one call on an open memory. After an erasure it awaits `scrubbed`, which resolves when the erased text is gone from the
+ * files.
+ */
 export function callMemory(
   opened: Memory,
   method: unknown,
@@ -101,7 +106,11 @@ export function callMemory(
   });
 }
 
-/** Returns the command handlers with which the holder serves other processes. */
+/**
+ * Returns the command handlers with which the holder serves other processes. Besides the memory's methods, they accept
+ * `identify`, which describes the holder, and `upload`, which carries one part of large arguments. In the call that follows an
+ * upload, `part` is the number of parts.
+ */
 export function memoryCommands(
   ready: Promise<Memory>,
   scrubbed: () => Promise<void>,
@@ -139,7 +148,8 @@ export function memoryStorePath(options: MemoryOptions): string {
 }
 
 /**
- * Identifies the holder, or returns null if no process serves the memory. `wanted` asks a brief holder to close it.
+ * Identifies the holder, or returns null if no process serves the memory. If `wanted` is true, a holder that is open for only one
+ * short task is asked to close the memory.
  * @throws MemoryRefused if the memory is encrypted with another passphrase.
  */
 export async function findHolder(options: MemoryOptions, wanted = false): Promise<Holder | null> {
@@ -188,6 +198,7 @@ class Uploads {
   }
 }
 
+/** Converts the holder's answer to a result, or throws its error. A string `answer` describes why the socket gave no answer. */
 function parseCallResult(answer: Awaited<ReturnType<typeof askHost>>): CallResult {
   if (typeof answer === 'string') {
     if (/^(does not exist|cannot be reached|ended before)/.test(answer)) return null;

@@ -1,6 +1,6 @@
 /**
- * Functions that the memory's client uses for replication: adding a peer to a scope, and waiting for a membership or for message
- * delivery.
+ * Functions that the memory's client uses for replication: adding a peer as a replica of a scope, waiting to become a member of a
+ * federation, and waiting for messages to be delivered.
  */
 import { host as hosts, type memory } from '../../core/contracts/index.ts';
 import { TimeoutError } from '../../core/kernel/index.ts';
@@ -17,8 +17,9 @@ const DELIVERED_MS = 5000;
 type Replicate = typeof memory.ReplicateIntent extends Contract<infer T> ? T : never;
 
 /**
- * Builds the request that adds a peer and its authors to a scope, or returns null if the scope already has them. `ownRegion` is this
- * host's region.
+ * Builds the request that adds a peer as a replica of a scope, and accepts the operations of `options.authors` (public keys) in
+ * it. Returns null if the scope already has the peer and those authors. Throws if the scope is restricted to `options.region` and
+ * this host's region, `ownRegion`, differs.
  */
 export function buildAddReplicaRequest(
   records: MemoryRecords,
@@ -49,7 +50,8 @@ export function buildAddReplicaRequest(
 }
 
 export async function waitForMembership(records: MemoryRecords, federation: string, agent: string, host: string): Promise<void> {
-  // The membership itself arrives by sync, and until then the federation's scope can be neither read nor written.
+  // After the federation has admitted the agent, the membership record still has to arrive by sync. Until then the federation's
+  // scope can be neither read nor written.
   for (const until = Date.now() + ANSWER_MS; ;) {
     const { members } = (records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
     if (members?.some((one) => one.agent === agent && one.host === host) === true) return;

@@ -1,4 +1,8 @@
-/** Sends the requests of a memory's client to the `memory` actor, and matches reply events to the requests that wait for them. */
+/**
+ * Sends the requests of a memory's client to the `memory` actor. The actor answers every request at once, with an acceptance or a
+ * refusal. Slow requests, such as a recall or a sync, get their result later as an event, which this file matches to the waiting
+ * request.
+ */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
 import { checkArgument, getField, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
@@ -27,9 +31,14 @@ export interface MemoryCaller {
    * `agent`. Default: the memory's own agent.
    */
   readonly agent?: string;
-  /** The id of an end user. New memories then go into that user's scope unless they name another, and searches include it. */
+  /**
+   * The id of an end user. New memories then go into that user's scope unless the request names another scope, and searches
+   * include the user's scope.
+   */
   readonly user?: string | undefined;
-  /** @internal Replaces `user` for a fleet's message, whose `user` field has already been shortened if it was long. */
+  /**
+   * @internal Used instead of `user` for a fleet's message, whose user id is already in its stored form (long ids are shortened).
+   */
   readonly userKey?: string | undefined;
   /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
   readonly correlation?: string;
@@ -55,6 +64,7 @@ export class MemoryRequests {
     this.#listenAs(agent);
   }
 
+  /** Sends a request and returns the actor's answer, even if that is a refusal. */
   say<T>(contract: Contract<T>, data: T, agent: string = this.#agent, idempotencyKey?: string): Promise<memory.MemoryAnswer> {
     const headers = { source: agent, ...(idempotencyKey === undefined ? {} : { idempotencyKey }) };
     return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
@@ -66,7 +76,10 @@ export class MemoryRequests {
     return this.requestFor(caller, memory.LearnIntent, request);
   }
 
-  /** Sends a write request for a caller, waits for its consistency level, and returns the id of the memory. */
+  /**
+   * Sends a write request for a caller, waits until as many replicas have the write as the consistency level requires, and
+   * returns the id of the memory.
+   */
   async requestFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<string> {
     const answer = (await this.#host.say(
       contract,
@@ -78,10 +91,12 @@ export class MemoryRequests {
     return answer.id!;
   }
 
+  /** Waits up to `within` milliseconds until as many replicas hold the write `id` as `level` requires. */
   held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
     return this.requestEvent(memory.AwaitIntent, { token: id, level, within }, undefined, within + ANSWER_MS);
   }
 
+  /** Like `requestFor`, but sends the request as the agent `by`, and returns the whole answer. */
   async request<T>(
     contract: Contract<T>,
     data: T,
@@ -94,6 +109,7 @@ export class MemoryRequests {
     return answer;
   }
 
+  /** Reads a whole list from the actor, page by page. `ask` names the list, and `getKey` returns an item's cursor. */
   async allPages<K extends keyof Pages>(ask: K, getKey: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
     const all: Pages[K][] = [];
     for (let after = ''; ;) {
@@ -154,6 +170,7 @@ export class MemoryRequests {
     };
   }
 
+  /** Subscribes, once for each agent, to the events that the actor addresses to that agent. */
   #listenAs(agent: string): void {
     if (this.#listening.has(agent)) return;
     this.#listening.add(agent);
@@ -165,6 +182,8 @@ export class MemoryRequests {
 
   #receive({ type, data, correlation }: Envelope): void {
     if (type === memory.ResolvedEvent.type) return this.#onResolved(data as memory.Resolved);
+    // A `HeardEvent` is a message from another agent. If it has a deadline (`until`), it is a question to answer, and `question`
+    // is its id. Otherwise it may be the answer to a question from this side.
     if (type === memory.HeardEvent.type) {
       const { from, text, question, until } = data as memory.Heard;
       if (until !== null && question !== null && text !== null) {
@@ -181,7 +200,10 @@ export class MemoryRequests {
   }
 }
 
-/** Adds the caller's end user to a request. The actor represents a user as a special `instance` that all agents share. */
+/**
+ * Adds the caller's end user to a request. A request's `instance` normally names one running instance of an agent, which has a
+ * scope of its own. An end user's scope is represented as a reserved instance that all agents share.
+ */
 function forUser<T>(request: T, caller: MemoryCaller): T {
   const user = caller.user === undefined ? caller.userKey : userKey(caller.user);
   const instance = getField(request, 'instance');

@@ -1,4 +1,11 @@
-/** Decides which memory scopes a sync over a stream offers to the peer. */
+/**
+ * Decides which memory scopes a sync over a stream offers to the peer. A scope's name starts with its kind:
+ *
+ * - `instance/…`: one running instance of an agent. It is never offered.
+ * - `agent/…`: an agent's private scope.
+ * - `collective/…` and `control/…`: a federation's memories and its membership.
+ * - `universal`: visible to all.
+ */
 import { type ScopeSettings, baseScopeName } from './core/index.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { operatingAgent, isOtherAgentsScope } from './names.ts';
@@ -16,8 +23,10 @@ export interface SyncPeer {
 
 /**
  * Returns the scopes to offer to a peer. Instance scopes are never offered. A private scope goes only to its own agent or to a
- * configured replica, and a federation's scopes only to its members. `only` limits the sync to these scopes. It is set for a
- * relay, which just stores and forwards its federations' scopes.
+ * configured replica, and a federation's scopes only to its members.
+ *
+ * Normally a sync covers the scopes that either side offers. If `only` is true, it covers just these `scopes`. That is used for a
+ * peer with the role `relay`, which only stores and forwards the scopes of its federations.
  */
 export type Sharing = (peer: SyncPeer) => {
   readonly scopes: readonly string[];
@@ -71,8 +80,8 @@ export function agreedScopes(
   theirs: Offered & Pick<SyncPeer, 'agent'>,
 ): readonly string[] {
   const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
-  // A private scope needs the consent of both sides. A side consents by offering it. If one agent operates both sides, a side
-  // also consents to that agent's own scope, and to any scope if it gave an explicit list.
+  // A private scope needs the consent of both sides, and a side consents by offering the scope. If the same agent operates both
+  // sides, two more cases count as consent: the scope is that agent's own, or the side gave an explicit list of scopes.
   const consents = ({ scopes, isList = false, agent }: typeof mine, scope: string): boolean =>
     scopes.includes(scope) || (mine.agent === theirs.agent && (isList || !isOtherAgentsScope(agent, scope)));
   const isShared = (scope: string): boolean =>

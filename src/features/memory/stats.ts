@@ -7,6 +7,7 @@ import type { MemoryRecords } from './records.ts';
 /** Counts and sync state. `engrams` is the number of memories. */
 export interface MemoryStats {
   readonly engrams: number;
+  /** The number of open conflicts. */
   readonly contested: number;
   readonly archived: number;
   readonly scopes: readonly { readonly name: string; readonly engrams: number; readonly conflicts: number }[];
@@ -17,6 +18,7 @@ export interface MemoryStats {
   readonly health: SyncHealth;
   /** Sync totals since the memory was created. */
   readonly sync: SyncMetrics;
+  /** Problems with replication, such as an author who signed two different histories. */
   readonly troubles: readonly ReplicaProblem[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * Authenticates the stream over which two memories sync. Each side signs both greetings, which contain ephemeral X25519 keys,
- * with its memory's Ed25519 key. Everything after that carries an HMAC tag under the agreed key for its direction.
+ * Authenticates the stream over which two memories sync. Each side has already sent a *greeting*, a line of JSON with its
+ * address, its Ed25519 public key and an ephemeral X25519 key. Each side now signs both greetings with its Ed25519 key.
+ * Everything after that carries an HMAC tag, under a key that is derived from the X25519 keys for that direction.
  * `design/formats/identity.md` describes the exchange.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
@@ -37,8 +38,8 @@ export class StreamAuth {
   }
 
   /**
-   * Runs after the greetings. Returns the function that exchanges the last line of the handshake, or null if the peer's release
-   * does not support authentication.
+   * Runs after the greetings. Returns a function that sends one authenticated value and receives the peer's, which is the last
+   * step of the handshake. Returns null if the peer's release does not support authentication.
    * @throws MemoryRefused if either side does not accept the other.
    */
   async authenticate(
@@ -50,8 +51,8 @@ export class StreamAuth {
       if (this.#trusted === undefined) return null;
       throw denied('the peer cannot prove its key: upgrade Skein there');
     }
-    // A trusted card must match the key and host, but not the agent, because the CLI operates a program's memory as the user who
-    // runs it.
+    // The `trusted` entries come from cards, the identity strings that `skein memory card` prints. A card must match the peer's
+    // key and host. Its agent is not compared, because the CLI opens a program's memory under the name of the user who runs it.
     if (this.#trusted?.some(({ key, host = peer.address }) => key === peer.key && host === peer.address) === false) {
       channel.sendLine({ untrusted: true });
       throw denied(

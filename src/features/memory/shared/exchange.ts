@@ -1,7 +1,9 @@
 /**
- * Syncs a memory replica with one shared store, such as Redis or PostgreSQL: reads the rows that changed, then writes what the
- * store lacks. A claim is the idempotency key of a new memory. The store accepts each key once, so that replicas do not store the
- * same request twice.
+ * Syncs a memory replica with one shared store, such as Redis or PostgreSQL. The store holds the replicas' logs as versioned
+ * rows. Each *round* pulls the rows that changed, and then pushes what the store lacks.
+ *
+ * A *claim* pairs a new memory's id with the idempotency key of the request that created it. The store accepts each key once. If
+ * two replicas handled the same request, the replica whose claim loses erases its duplicate.
  */
 import type { RowsHead } from '../../../core/contracts/memory-rows.ts';
 import { BadRow, type Outgoing, RelayIndex } from '../core/relay-index.ts';
@@ -22,22 +24,25 @@ export interface SharedStore {
 }
 
 export interface Replica {
+  /** Runs functions inside a turn of the memory actor, where they may access its scopes. */
   readonly turns: TurnRunner;
   /** Resolves when the received operations are visible and durable. */
   settled(): Promise<void>;
-  /** Erases a memory that another replica has stored under the same idempotency key. */
+  /** Erases a memory that is a duplicate, because another memory has the same idempotency key. */
   discard(id: string): Promise<void>;
 }
 
 export class Exchange {
   readonly store: SharedStore;
   readonly #replica: Replica;
+  /** Tracks what the store's rows contain. It applies incoming rows to the replica, and computes the rows to write. */
   #index: RelayIndex;
-  /** How far the store has been read. */
+  /** The store's id, and the version up to which it has been read. */
   #head = EMPTY;
   /** Whether the replica may have something that the store lacks. */
   #isChanged = true;
   #running: Promise<void> | null = null;
+  /** The round that follows the running one. All callers that arrive in the meantime share it. */
   #next: Promise<void> | null = null;
 
   constructor(store: SharedStore, replica: Replica) {
@@ -79,6 +84,7 @@ export class Exchange {
     /* oxlint-disable no-await-in-loop -- page after page */
     for (let isLast = false; !isLast;) {
       const { head, rows } = await store.read(this.#head.version, PAGE_ROWS);
+      // The store was replaced or rolled back, so read it again from the start.
       if (this.#head.version > 0 && (head.id !== this.#head.id || head.version < this.#head.version)) {
         this.#reset();
         continue;
@@ -110,6 +116,7 @@ export class Exchange {
       })),
     );
     const { id, version } = this.#head;
+    // One memory for each idempotency key. If local memories share a key, nothing is written until the duplicates are erased.
     const winners = new Map(claims.map(([memory, key]) => [key, memory]));
     const isWritten =
       winners.size === claims.length &&
@@ -120,6 +127,10 @@ export class Exchange {
     return false;
   }
 
+  /**
+   * Returns the rows and claims to write. It first drops the claims of memories that are gone, are not shared, or are already in
+   * the store.
+   */
   #collect(turn: RelayTurn): { readonly outgoing: Outgoing; readonly claims: readonly (readonly [string, string])[] } {
     this.#isChanged = false;
     for (const id of turn.claims.keys()) {
@@ -129,7 +140,11 @@ export class Exchange {
     return { outgoing: this.#index.outgoing(turn), claims: [...turn.claims] };
   }
 
-  /** Erases the memory `id` if another one won its key, in the store or among this replica's claims (`local`). */
+  /**
+   * Settles the claim of the memory `id` on the idempotency key `key`. The winner is the memory that the store has under that key
+   * or, if there is none, the memory that this replica chose (`local`). If `id` is not the winner, it is erased. The claim stays
+   * only if it wins and still has to be written.
+   */
   async #settleClaim(id: string, key: string, local: string): Promise<void> {
     const stored = await this.store.rows.claimed(key);
     if (stored === null && local === id) return;

@@ -1,6 +1,7 @@
 /**
- * Connects an open memory to its shared stores, such as Redis or a cluster's database. It syncs in the background, and makes
- * requests wait for the stores where consistency requires it.
+ * Connects an open memory to its shared stores: servers such as Redis or a cluster's database, through which replicas sync. An
+ * `Exchange` syncs one store. This file runs the exchanges in the background, and makes requests wait for them where consistency
+ * requires it.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { type Json, errorMessage } from '../../../core/kernel/index.ts';
@@ -29,6 +30,7 @@ export interface Sharing {
 export type MemoryHost = Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'>;
 
 export class StoreLink {
+  /** Lets the exchanges run code inside turns of the memory actor. */
   readonly turns: TurnRunner;
   readonly #sharing: Sharing;
   readonly #exchanges: readonly Exchange[];
@@ -42,7 +44,8 @@ export class StoreLink {
     this.turns = new TurnRunner(host, sharing.isAuthoritative);
     const discard = async (id: string): Promise<void> => {
       const opened = await host;
-      // If a policy forbids this, the duplicate stays.
+      // Erase a memory that another replica also stored under the same idempotency key. If a policy forbids the erasure, the
+      // duplicate stays.
       await opened.say(memory.EraseIntent, { id, copies: false, reason: 'duplicate' }, { source: opened.address });
       await settled();
     };
@@ -66,6 +69,7 @@ export class StoreLink {
     return awaitAll(this.#exchanges.map((exchange) => exchange.sync()));
   }
 
+  /** Like `sync`, but skips the stores for which the replica has nothing new. */
   flush(): Promise<void> {
     return awaitAll(this.#exchanges.map((exchange) => exchange.flush()));
   }
@@ -90,6 +94,10 @@ export class StoreLink {
     };
   }
 
+  /**
+   * Sends a request to the memory actor when the stores are authoritative. A read syncs first, and a write syncs afterwards. If a
+   * store already has a memory under a learn request's idempotency key, that memory's id is returned.
+   */
   async #say<T>(host: OpenHost, contract: Contract<T>, data: T, headers: Parameters<typeof host.say<T>>[2]): Promise<Json> {
     if (READS.has(contract.type)) {
       await this.sync();

@@ -1,6 +1,7 @@
 /**
- * Lets the shared-store sync run functions inside turns of the memory actor, where it is safe to access the scopes. It registers
- * a function as a job, and sends the actor a message with the job's number.
+ * Lets the code that syncs with a shared store, such as Redis, run functions inside turns of the memory actor. Only there is it
+ * safe to access the scopes, which a `RelayTurn` exposes. A function is registered as a numbered job. A `RelayIntent` message
+ * carries the number to the actor, which then calls `run`.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
@@ -10,6 +11,7 @@ import { MemoryRefused } from '../errors.ts';
 const TURN_COST = 1000; // the work per turn, in units of one applied operation
 
 export class TurnRunner implements RelayJobs {
+  /** Whether the shared store enforces idempotency keys across replicas, so that the actor must record them. */
   readonly deduplicates: boolean;
   readonly #host: Promise<OpenHost>;
   readonly #jobs = new Map<number, (turn: RelayTurn) => void>();
@@ -44,7 +46,10 @@ export class TurnRunner implements RelayJobs {
     }
   }
 
-  /** Runs a generator that yields the cost of each step, over as many turns as that takes. */
+  /**
+   * Runs a generator that yields the cost of each step, over as many turns as that takes. `begin` creates the generator. Its
+   * argument's `at` is updated to the current turn before each batch of steps.
+   */
   async stepwise(begin: (turn: { readonly at: RelayTurn }) => Generator<number, void>): Promise<void> {
     let running: { readonly turn: { at: RelayTurn }; readonly steps: Generator<number, void> } | undefined;
     const step = (at: RelayTurn): boolean => {

@@ -1,13 +1,14 @@
 /**
- * The stored encoding of a memory's records. It is applied below the host and above encryption, so the actor and its readers see
- * only decoded records.
+ * The stored encoding of a memory's records. Records are encoded after the host commits them and before they are encrypted, so
+ * the actor and its readers see only decoded records.
  *
  *   table             encoding                                       notes
  *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}   memory entries (`engram`) omit fields with default values
- *   seen              [until, id, scope]                             the host's cached reply to a write; others are unchanged
+ *   seen              [until, id, scope]                             an idempotency record; only those of successful writes
  *
- * Entries and summaries have a checksum because they are read without verifying the signed logs that they derive from. Records of
- * version 1 have neither encoding.
+ * The `seen` table (`KEYS_TABLE`) holds the host's cached reply for each idempotency key. Entries and scope summaries have a
+ * checksum, because they are read without verifying the signed logs that they derive from. In records of version 1, neither
+ * encoding is used.
  */
 import { crc32 } from 'node:zlib';
 import { host, memory } from '../../../core/contracts/index.ts';
