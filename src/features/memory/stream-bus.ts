@@ -1,6 +1,7 @@
 /**
- * Extends the message bus of an open memory with peers that are connected over a byte stream. Sync protocol messages travel as
- * raw bytes. All others, such as shares, messages between agents and snapshots, travel as CloudEvents.
+ * Extends the message bus of an open memory with peers that are connected over a byte stream. Messages of the sync protocol
+ * (`SessionEvent`) travel as raw bytes. All others, such as shared memories, messages between agents and snapshots, travel as
+ * CloudEvents.
  */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
@@ -15,8 +16,8 @@ import type { MemoryOptions } from './options.ts';
 export const CLOUD_EVENT = 0x7b;
 
 /**
- * Message types that get the local time on arrival. Like sync protocol messages, they are never stored or retried, so their age
- * does not matter.
+ * Message types whose timestamp is replaced by the local time on arrival, so that they do not expire when the clocks differ. Like
+ * sync protocol messages, they are never stored or retried, so their age does not matter.
  */
 const RESTAMPED_TYPES: ReadonlySet<string> = new Set([
   memory.SnapshotIntent.type,
@@ -29,11 +30,14 @@ export interface Route {
   readonly own: string;
   /** The address under which this memory knows the peer. */
   readonly peer: string;
-  /** Whether the peer has this memory's own address, as a copy does. Each side then knows the other under an alias. */
+  /**
+   * Whether the peer has the same address as this memory, which happens if its state directory is a copy. Each side then knows
+   * the other under an alias.
+   */
   readonly isAlias: boolean;
 }
 
-/** Sends frames to a peer. `pressed` signals backpressure. */
+/** Sends frames to a peer. `pressed` is true while the stream's buffer is full (backpressure). */
 export interface FrameSink {
   send(bytes: Uint8Array): void;
   readonly pressed: boolean;
@@ -46,13 +50,19 @@ export interface Connection {
 }
 
 export class StreamBus {
+  /** Whether no other host uses the underlying bus. Only then is a peer's address attached to that bus. */
   readonly #isPrivate: boolean;
   readonly #sinks: Map<string, FrameSink> = new Map();
+  /** The messages that arrived over a stream. */
   readonly #carried: WeakSet<Envelope> = new WeakSet();
   readonly #onClose: (() => void)[] = [];
+  /** The host's own bus. `#inbound` delivers the messages from streams to the same receivers. */
   #base: (Bus & Membership) | null = null;
   #inbound: Bus | null = null;
-  /** The host's time minus the monotonic time. The host's time is ahead of the wall clock if that was set back. */
+  /**
+   * The host's clock minus `performance.now()`, as seen in outgoing messages. The host's clock never goes back, so it can be
+   * ahead of the wall clock.
+   */
   #hostOffset = -Infinity;
 
   constructor({ brief = false, bus, peers = 'none' }: MemoryOptions) {
@@ -100,8 +110,8 @@ export class StreamBus {
     if (this.#sinks.has(peer))
       throw new MemoryRefused('unavailable', `a sync with ${peer} is already in progress: retry when it has ended`);
     this.#sinks.set(peer, sink);
-    // Attaching the peer flushes the durable messages queued for it. Queued sync messages are stale and dropped, because the
-    // session starts over.
+    // Attaching the peer's address delivers the messages that the bus has queued for it. Queued sync protocol messages are
+    // dropped, because the sync starts over.
     if (this.#isPrivate) {
       this.#base!.attach(peer, (envelope) => {
         if (envelope.type !== memorySync.SessionEvent.type) forward(envelope, sink);

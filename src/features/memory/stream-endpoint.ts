@@ -1,6 +1,7 @@
 /**
- * Connects a sync stream to an open memory, in this process or another. Another program that has the memory open takes calls on
- * its command socket, and exchanges the peer's frames over a second socket that only the same user can reach.
+ * Connects a sync stream to an open memory. `connectPeer` does so for a memory in this process. If another program has the memory
+ * open, `findServed` reaches it through two sockets. Method calls go over that program's command socket, where `syncCommands`
+ * handles them. The frames of the remote peer go over a second, temporary socket that only the same user can reach.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -61,6 +62,10 @@ export function acceptStreams(opened: Memory, bus: StreamBus): void {
   buses.set(opened, bus);
 }
 
+/**
+ * Connects a peer to a memory in this process, and tells the memory actor when the connection opens and closes. `route` has both
+ * addresses, and `sink` sends frames to the peer.
+ */
 export async function connectPeer(opened: Memory, route: Route, sink: FrameSink): Promise<Endpoint> {
   const connection = buses.get(opened)!.connect(route, sink);
   const report = (state: 'opened' | 'closed'): Promise<unknown> =>
@@ -103,6 +108,7 @@ export function syncCommands(ready: Promise<Memory>, passphrase: string, region:
   };
 }
 
+/** Runs in the program that has the memory open. Connects to the temporary socket at `path`, and treats it as the peer. */
 async function serveFrames(opened: Memory, path: string, route: Route): Promise<void> {
   const socket = connect({ path, allowHalfOpen: true });
   await once(socket, 'connect');
@@ -179,6 +185,7 @@ interface RemoteError {
   readonly isTimeout: boolean;
 }
 
+/** Returns the value of a remote call, or throws its error. A string `answer` describes why the socket gave no answer. */
 function unwrapAnswer(answer: Awaited<ReturnType<typeof askHost>>): unknown {
   if (typeof answer === 'string') throw new MemoryRefused('unavailable', `the program that has this memory open ${answer}`);
   if (!answer.ok) throw new Error(answer.detail);

@@ -28,7 +28,7 @@ export interface ByteStream {
 
 /** Authenticates the frames of both directions, in order. */
 export interface FrameTags {
-  /** The length of a tag. */
+  /** The length of a tag in bytes. */
   readonly bytes: number;
   next(frame: Uint8Array): Uint8Array;
   check(frame: Uint8Array, tag: Uint8Array): Error | null;
@@ -42,7 +42,7 @@ export class FramedStream {
   #readsFrames: boolean;
   #tags: FrameTags | null = null;
   #buffer: Uint8Array = new Uint8Array(0);
-  /** Bytes of frames, including their lengths. */
+  /** The bytes of all frames sent and received so far, including their length prefixes. */
   sent = 0;
   received = 0;
   /** A counter that increases whenever anything arrives, even a part of a frame. */
@@ -75,6 +75,7 @@ export class FramedStream {
     return this.#ended.promise;
   }
 
+  /** Whether so much is buffered for writing that senders should slow down. */
   get pressed(): boolean {
     return this.#stream.writable.writableLength > BACKPRESSURE_BYTES;
   }

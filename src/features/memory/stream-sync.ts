@@ -1,7 +1,8 @@
 /**
- * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. Each side sends a greeting and its list of scopes, and from
- * then on the stream acts as a message bus between the two hosts. A peer proves that it holds its key, and is then trusted to
- * name its own agent. Every operation also carries its author's signature.
+ * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. In the handshake, each side sends a greeting, proves that
+ * it holds its key, and lists the scopes that it offers. From then on the stream acts as a message bus between the two hosts, and
+ * `Transfer` drives the sync. The agent name in an authenticated peer's greeting is taken on trust. Every operation also carries
+ * its author's signature.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
@@ -32,8 +33,9 @@ const PROTOCOL = 'skein-memory/6';
 const HANDSHAKE_MS = 120_000; // ssh may ask for a password first
 const KEY = /^[0-9a-f]{64}$/;
 /**
- * Replaces the replicas' shared secret in a greeting if only trusted peers may get it. Replicas adopt the smaller of two secrets,
- * so this value is never adopted.
+ * Replicas share a secret that salts the digests which they compare, and after a sync both keep the smaller of their two secrets.
+ * If only trusted peers may get the secret, the greeting has this placeholder instead, and the real secret follows after
+ * authentication. The placeholder is the largest value, so no replica adopts it.
  */
 const WITHHELD = 'f'.repeat(64);
 
@@ -49,10 +51,11 @@ interface Greeting extends SyncPeer, TraceContext {
   readonly secret: string;
   /** A fingerprint that distinguishes a state directory from its copies. */
   readonly location: string;
-  /** An ephemeral public key, which offers authentication. Earlier releases neither send nor read it. */
+  /** An ephemeral public key for authenticating the stream. Earlier releases neither send nor read it. */
   readonly ephemeral?: string;
 }
 
+/** The result of the handshake. `other` is the peer's greeting, and `mine` and `theirs` are the scopes that each side offers. */
 interface Handshake {
   readonly other: Greeting;
   readonly authenticated: boolean;
@@ -82,13 +85,15 @@ export interface StreamSync {
 /** The callbacks and settings of `syncOverStream`. */
 export interface SyncHooks {
   /**
-   * The peer must prove that it holds the key of one of these cards (`Memory.card`). Default: on a socket to another machine without a
-   * verified TLS certificate, the replicas and federation members that this memory knows; otherwise `any`.
+   * The cards (see `Memory.card`) of the peers to accept. The peer must prove that it holds the key of one of them.
+   *
+   * The default depends on the stream. On a socket to another machine without a verified TLS certificate, only the replicas and
+   * federation members that this memory knows are accepted. On other streams the default is `any`.
    */
   readonly trust?: readonly string[] | 'any';
   /** Called for each scope, and up to ten times a second while data is moving. */
   readonly onProgress?: (progress: SyncProgress) => void;
-  /** Called on the asking side after the transfer. It may resolve conflicts, and returns true to have that synced too. */
+  /** Called on the asking side after the transfer. It may resolve conflicts, and returns true to sync those resolutions too. */
   readonly onSynced?: (memory: Pick<Memory, 'conflicts' | 'resolve'>) => boolean | Promise<boolean>;
 }
 
@@ -134,6 +139,7 @@ export async function syncOverStream(
   let endpoint: Endpoint | null = null;
   try {
     const identity = await memoryIdentity(checked);
+    // `served` is the memory in another program that has it open. If it is null, the memory is opened here.
     const served = typeof hooks === 'function' ? null : await findServed(checked);
     const trusted = await trustedPeers(stream, checked, trust);
     const auth = new StreamAuth((await openCrypto()).crypto, identity.keys, trusted);
@@ -168,7 +174,8 @@ export async function syncOverStream(
     const accepted = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
     await transfer.start(endpoint, accepted.length);
     let results: readonly memorySync.Synced[] = [];
-    // Each side counts the operations that were new to it. The sender's count would include those that the receiver already had.
+    // Each side counts the operations that were new to it, and the serving side reports its counts at the end. A count by the
+    // sender would include operations that the receiver already had.
     const received = async (): Promise<readonly number[]> => {
       const after = await memory.peers();
       return agreed.map((scope) => receivedIn(after, other.address, scope) - receivedIn(before, other.address, scope));
@@ -298,6 +305,7 @@ async function admit(
   await memory.meet({ address, agent });
   const refused: memorySync.Synced[] = [];
   for (const scope of scopes) {
+    // Access to the scopes of a known federation follows from its membership, so they need no replica entry.
     if (known.has(scope) || scope.startsWith('collective/')) continue;
     // List the peer's key as an author too, because two peers with the same host name have the same address.
     const from = { authors: [key, ...(theirs.authors?.[scope] ?? [])], region: theirs.regions?.[scope] ?? null };
@@ -333,6 +341,7 @@ async function withDiagnostics(
   return results.map((result) => {
     const { peer, scope, received, sent } = result;
     const counted = { ...result, conflicts: open.filter((each) => each.scope === scope).length };
+    // A fork means that an author signed two different histories. `who` and `what` form a sentence about the problem.
     const fork = problems.find((each) => each.scope === scope && each.kind === 'forked');
     if (fork !== undefined) return { ...counted, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
     if (result.detail === '') return { ...counted, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };

@@ -1,6 +1,10 @@
 /**
- * Drives a memory sync over a stream once both ends are connected. A scope is compared again for as long as new data crosses the
- * stream or either side is still applying it. The only timeout is for a peer that sends nothing at all.
+ * Drives a memory sync over a stream once both ends are connected. The *asking* side calls `sync` and `finish`, and the other
+ * side calls `serve`. A scope is compared again for as long as new data crosses the stream or either side is still applying it.
+ * The only timeout is for a peer that sends nothing at all.
+ *
+ * The sides coordinate with control signals: `ready` when a side's memory is connected, `settle` to ask the peer to apply all
+ * that it has received, `settled` as the reply, and `done` at the end.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
@@ -12,7 +16,8 @@ import type { Endpoint } from './stream-endpoint.ts';
 import type { FramedStream, Signal } from './stream-framing.ts';
 
 const HEARTBEAT_MS = 5000;
-const SILENT_HEARTBEATS_MAX = 60; // loading a large memory blocks the peer's event loop
+const SILENT_HEARTBEATS_MAX = 60; // five minutes, because loading a large memory blocks the peer's event loop
+/** A scope that still differs is given up after this many tries in a row that transferred nothing new. */
 const IDLE_TRIES_MAX = 4;
 const PASSES_MAX = 3; // bounded, because a program that keeps writing would make every pass find new data
 const QUIESCE_POLL_MS = 50;
@@ -44,12 +49,12 @@ export class Transfer implements FrameSink {
   readonly #done: PromiseWithResolvers<string> = Promise.withResolvers();
   readonly #heartbeat: NodeJS.Timeout;
   /**
-   * Checksums of the messages so far, to detect progress. A side that rejects data is sent the same bytes again, which must not
-   * count.
+   * Checksums of the distinct messages so far. The sync is making progress while this set grows. A count of messages would not
+   * do, because a side that rejects data is sent the same bytes again.
    */
   readonly #seen: Set<number> = new Set();
   #endpoint: Endpoint | null = null;
-  /** Frames that wait until the peer is ready. */
+  /** Outgoing frames that wait until the peer is ready. Null once it is. */
   #held: Uint8Array[] | null = [];
   #onSettled: () => void = () => {};
   #state: Pick<SyncProgress, 'phase' | 'scope' | 'scopesDone' | 'scopes'>;
@@ -95,8 +100,8 @@ export class Transfer implements FrameSink {
   }
 
   /**
-   * Syncs the scopes in order. Received operations can cause new ones, such as erasures of copies, so it repeats until a pass
-   * transfers nothing.
+   * Syncs the scopes in order. Received operations can cause new ones: an erasure, for example, also erases the memory's copies
+   * in other scopes. The pass over all scopes is therefore repeated until it transfers nothing.
    */
   async sync(scopes: readonly string[]): Promise<readonly memorySync.Synced[]> {
     const results = new Map<string, memorySync.Synced>();
@@ -104,6 +109,7 @@ export class Transfer implements FrameSink {
       const before = this.#seen.size;
       for (const [i, scope] of scopes.entries()) {
         const earlier = results.get(scope);
+        // Later passes repeat only the scopes that succeeded, which are those with an empty `detail`.
         if (pass > 1 && earlier?.detail !== '') continue;
         if (pass === 1) this.#report({ phase: 'transferring', scope, scopesDone: Math.max(i, this.#state.scopesDone) });
         // oxlint-disable-next-line no-await-in-loop -- membership comes before the scopes that depend on it
@@ -153,8 +159,8 @@ export class Transfer implements FrameSink {
       // oxlint-disable-next-line no-await-in-loop -- sequential retries
       const result = await this.#try(scope);
       const isEqual = result?.outcome === 'clean' || result?.outcome === 'merged';
-      // Retry a federation's scope too, because a host that has just received the membership accepts the scope only a few turns
-      // later.
+      // Also retry a federation's scope that was refused. A host that has just received its membership starts accepting the scope
+      // only a few turns later.
       const mayChange = result?.outcome === 'unequal' || (!isEqual && scope.startsWith('collective/'));
       // oxlint-disable-next-line no-await-in-loop
       if (mayChange) await this.#quiesce();
@@ -186,6 +192,7 @@ export class Transfer implements FrameSink {
     }
   }
 
+  /** Waits until both sides have applied what they received. With `cut`, that includes any compaction in progress. */
   async #settleBoth(): Promise<void> {
     const settled = new Promise<void>((resolve) => (this.#onSettled = resolve));
     this.#channel.signal('settle');
@@ -208,6 +215,7 @@ export class Transfer implements FrameSink {
     }
   }
 
+  /** Records a message in `#seen`. `direction` is 0 for received and 1 for sent, and seeds the checksum. */
   #trackProgress(bytes: Uint8Array, direction: number): void {
     const content = bytes[0] === CLOUD_EVENT ? eventPayload(bytes) : bytes;
     if (content !== null) this.#seen.add(crc32(content, direction));

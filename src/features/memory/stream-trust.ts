@@ -15,8 +15,9 @@ export interface TrustedPeer {
 }
 
 /**
- * Returns the peers to accept, or undefined to accept any. Without a `trust` option, any peer is accepted only if the operating
- * system, SSH or a certificate has admitted it. Otherwise only known replicas and federation members are.
+ * Returns the peers to accept, or undefined to accept any. `trust` lists cards, the identity strings that `skein memory card`
+ * prints. Without `trust`, any peer is accepted on a local connection, over SSH, or with a verified certificate. On other network
+ * connections, only known replicas and federation members are accepted.
  */
 export async function trustedPeers(
   stream: ByteStream,

@@ -1,12 +1,16 @@
 /**
- * When Markdown notes are imported again, finds the outdated paragraphs among those that earlier releases of Skein imported.
- * Those recorded their file's name but not its path. A set of paragraphs that were imported together therefore counts as an
- * earlier version of a note only if the note still has at least half of them.
+ * When a Markdown file is imported again, the memories made from paragraphs that it no longer has are outdated. This file finds
+ * them among the paragraphs that earlier releases of Skein imported.
+ *
+ * Those releases recorded only the file's name and not its path, so two files with the same name can be confused. Paragraphs that
+ * were imported together therefore count as an earlier version of the current file only if that file still has at least half of
+ * them.
  */
 import type { ImportedNote } from './store.ts';
 
 const PAUSE_MS_MAX = 10_000; // the longest gap between two paragraphs of one import
 
+/** An imported paragraph. `changed` is when it was stored, `sequence` its position in its log, and `name` its file's name. */
 interface Paragraph {
   readonly id: string;
   readonly changed: number;
@@ -16,8 +20,9 @@ interface Paragraph {
 }
 
 /**
- * `current` maps the id of each paragraph in this import to its origin (`file:line`). Returns the ids of the outdated paragraphs
- * and, in `doubtful`, the file names whose old paragraphs may be from another file.
+ * Compares the previously imported paragraphs (`notes`) with this import. `current` maps the memory id of each paragraph in this
+ * import to its origin (`file:line`). Returns the ids of the outdated paragraphs. `doubtful` has the file names whose old
+ * paragraphs are left alone, because they may come from another file.
  */
 export function compareEarlierNotes(
   notes: readonly ImportedNote[],

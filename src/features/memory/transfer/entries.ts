@@ -11,9 +11,9 @@ export interface MemoryEntry {
   readonly id?: string;
   /** At most 16,384 characters. */
   readonly text: string;
-  /** `agent` (default) and `instance` mean those of the importer. */
+  /** The scope to import into. `agent` (the default) and `instance` mean the scopes of the importing agent. */
   readonly scope?: string;
-  /** The instance that the scope `instance` belongs to. Default: `main`. */
+  /** If `scope` is `instance`, the name of that instance of the agent. Default: `main`. */
   readonly instance?: string;
   /** Default: `semantic`. */
   readonly type?: 'semantic' | 'procedural' | 'episodic';
@@ -27,11 +27,11 @@ export interface MemoryEntry {
   readonly tags?: readonly string[];
   /** The original author. It is kept only as metadata, because the importer signs the memory. */
   readonly author?: string;
-  /** How it is known. Default: `observed`. */
+  /** How the author knows it, such as `observed` (the default) or `inferred`. */
   readonly status?: memory.EpistemicStatus;
-  /** 0 to 1000 (default). */
+  /** The author's confidence, from 0 to 1000 (the default). */
   readonly confidence?: number;
-  /** The limit that its sources put on its confidence, 0 to 1000 (default). */
+  /** An upper limit on `confidence` that comes from the reliability of its sources, from 0 to 1000 (the default). */
   readonly authority?: number;
   /** When it was learned. Default: the time of the import. */
   readonly at?: string | number;
@@ -49,17 +49,17 @@ export interface MemoryEntry {
   readonly archived?: boolean;
   /** The events of an episode. Their times are milliseconds. */
   readonly events?: readonly memory.EpisodeEvent[];
-  /** How often a skill worked. */
+  /** For a procedural memory, how often the procedure worked. */
   readonly succeeded?: number;
-  /** How often a skill failed. */
+  /** For a procedural memory, how often the procedure failed. */
   readonly failed?: number;
   /** A Yjs update, in base 64. */
   readonly document?: string;
   /** The other concurrent revisions, if a conflict is open. Each is imported as a memory of its own. */
   readonly otherVersions?: readonly string[];
   /**
-   * The key under which the exporting memory had itself imported the entry, so that a duplicate from the first source is
-   * recognized too.
+   * The deduplication key, if the exporting memory had itself imported this entry. With it, an import of the entry's original
+   * source is also recognized as a duplicate.
    */
   readonly importKey?: string;
 }
@@ -147,6 +147,7 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
       ? problem
       : `${problem}; the entry has ${unknown.map(describeValue).join(', ')}`;
   if (entry.text.trim() === '') return '"text" is blank';
+  // These relations record that an agent verified another memory, which is valid only with that agent's signature.
   if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') return 'a verification cannot be imported';
   for (const name of unknown) {
     const near = nearest(name, Object.keys(FIELDS));
@@ -200,7 +201,7 @@ function deriveImportKey(content: Omit<memory.ImportRequest, 'key'>): string {
 
 /**
  * Converts a stored memory to an export entry, without the fields that have default values. `place` is the scope's name in the
- * export.
+ * export. If `hasRevisions` is true, the memory's other `values` are exported as `otherVersions`.
  */
 export function toExportEntry(
   record: memory.EngramRecord,

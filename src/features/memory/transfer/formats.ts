@@ -26,7 +26,10 @@ export function exportedItem({ text, ...fields }: MemoryEntry): string {
   return `- ${text.replaceAll(/\r\n?|\n/g, '\n  ')}\n  <!-- skein ${comment} -->`;
 }
 
-/** Reads the items that `exportedItem` wrote, and blanks their lines. Their text is not parsed as Markdown, so it stays as it is. */
+/**
+ * Reads the items that `exportedItem` wrote, and blanks their lines in `lines`, so that the Markdown parser skips them and their
+ * text is imported unchanged.
+ */
 export function takeExportedItems(lines: string[]): readonly ReadResult[] {
   const items: ReadResult[] = [];
   let start = -1;
