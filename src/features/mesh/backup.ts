@@ -1,7 +1,10 @@
 /**
- * Backs up a numbered mesh to one file, and restores it. The file holds the records that the root's host committed (added agents,
- * conflicts, quarantine, results), each agent's latency measurements, and a snapshot of the agents' state. It is written
- * atomically, and its first line has a SHA-256 that is verified before the rest is parsed.
+ * Backs up a numbered mesh (one opened with `openMesh`) to one file, and restores it. The file holds the records that the root's
+ * host committed (added agents, conflicts, quarantine, results), each agent's latency measurements, and a snapshot of the agents'
+ * state. It is written atomically, and its first line has a SHA-256 that is verified before the rest is parsed.
+ *
+ * Throughout, `started` is the number of agents that the mesh was started with. A state directory keeps a separate store for each
+ * such size.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
@@ -24,8 +27,9 @@ export interface AgentSnapshot {
   readonly agents: number;
   /** The context of an agent that has received every broadcast. */
   readonly context: number;
-  /** Base64 of little-endian 32-bit numbers, by agent: its context and, in `done`, its number of commits. */
+  /** Each agent's context, as base64 of little-endian 32-bit numbers in agent order. */
   readonly contexts: string;
+  /** How many operations each agent has committed, in the same encoding. */
   readonly done: string;
   /** The last broadcasts, for replay to agents that missed them. `leftOut` is the number of older ones. */
   readonly said?: readonly RetainedBroadcast[];

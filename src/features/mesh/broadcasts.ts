@@ -1,11 +1,11 @@
 /**
  * The immutable history of the broadcasts to all agents of a mesh: the latest texts in order, and a count of the older ones. An
- * agent that missed some, or has restarted, gets them replayed in one message. An agent's "context" is a hash chain over the
- * broadcasts that it has received, and is 0 after a restart.
+ * agent that has missed broadcasts, or has restarted, gets them replayed in one message. An agent's `context` is a hash chain
+ * over the broadcasts that it has received, and is 0 after a restart.
  */
 import { nextContext, type ReplayPayload } from './io/index.ts';
 
-/** The most broadcasts kept. A restarted agent's module is called once for each. */
+/** The most broadcasts that are kept. It is small, because the user's agent code is called once for each replayed broadcast. */
 export const KEPT_MAX = 64;
 /** The limit on their total size as JSON, so that a replay fits into one message. */
 const KEPT_BYTES_MAX = 256 * 1024;

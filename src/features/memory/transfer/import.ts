@@ -1,6 +1,10 @@
 /**
- * Imports memories from files, folders, streams and entries: validates them, stores them in batches, and then adds the references
- * between them. When a note is imported again, the paragraphs that it no longer has are "ended": their validity period is closed.
+ * Imports memories from files, folders, streams and entries. It validates the entries, stores them in batches, and then adds the
+ * references between them. A source that can be read twice is validated completely before anything is stored.
+ *
+ * A *note* is a Markdown file, and each of its paragraphs becomes one memory. When a note is imported again, the paragraphs that
+ * it no longer has are *ended*: their `validTo` is set to the present. To find them, a paragraph's import key contains hashes of
+ * its file and of the imported path (see `note-keys.ts`).
  */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
@@ -28,7 +32,10 @@ export interface ImportOptions {
   readonly defaultScope?: string;
   /** Added to every new memory. */
   readonly tags?: readonly string[];
-  /** Keeps the paragraphs of an earlier import that the same notes no longer have. Default: false. */
+  /**
+   * When Markdown files are imported again, keeps the earlier paragraphs that those files no longer have. By default their
+   * validity ends.
+   */
   readonly append?: boolean;
 }
 
@@ -148,9 +155,12 @@ class Import {
   #chars = 0;
   /** Maps the ids in the source to the ids of the stored memories. */
   readonly #ids = new Map<string, string>();
-  /** Cached source hashes, by path. */
+  /** The hash of each file and folder that notes were read from, by path. */
   readonly #sources = new Map<string, string>();
-  /** The ids of the memories in this import. A note's paragraph maps to its origin, and any other entry to an empty string. */
+  /**
+   * The memories of this import, by id. The value is the origin (`file:line`) for a note's paragraph, and an empty string for any
+   * other entry.
+   */
   readonly #current = new Map<string, string>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
   readonly #warnings = new Map<string, { readonly where: string; count: number }>();
@@ -172,6 +182,7 @@ class Import {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     for (const { id, request } of checked) {
       const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
+      // An item that `export` wrote into a Markdown file has its own id, scope or key, and does not count as a paragraph.
       const isParagraph =
         each.isNote === true && id === null && request.scope === undefined && sourcesIn(request.key).length === 0;
       const key = isParagraph
@@ -183,7 +194,10 @@ class Import {
     if (this.#batch.length >= BATCH_ENTRIES || this.#chars >= BATCH_CHARS) await this.#flush();
   }
 
-  /** Completes the import. `roots` are the paths whose notes replace their earlier import. */
+  /**
+   * Completes the import: stores the last batch, ends the removed paragraphs, and adds the references, translated to the ids of
+   * the stored memories. `roots` are the paths whose notes replace their earlier import.
+   */
   async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
     const replaced = roots.length === 0 ? 0 : await this.#endRemoved(roots);
@@ -196,6 +210,7 @@ class Import {
           sources: sources.map(localId),
           ...(original === undefined ? {} : { origin: original }),
         };
+        // A request with `into` updates that memory. Its `key` and `text` are placeholders.
         return { id: null, where, request: { into: id, key: id, text: id, ...references } };
       });
       // oxlint-disable-next-line no-await-in-loop -- bounded batches
@@ -207,6 +222,10 @@ class Import {
     return { imported: this.imported, skipped: this.#skipped, ...(replaced > 0 && { replaced }), warnings };
   }
 
+  /**
+   * Ends the previously imported paragraphs that these paths no longer have, and returns their number. Paragraphs from earlier
+   * releases have no path hashes in their keys, so `compareEarlierNotes` judges those.
+   */
   async #endRemoved(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     const sources = new Set([...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sources.values()]);
@@ -244,6 +263,7 @@ class Import {
     return this.#sources.get(path)!;
   }
 
+  /** Stores the current batch without its links and sources, whose targets may not exist yet. `finish` adds those. */
   async #flush(): Promise<void> {
     const batch = this.#batch;
     [this.#batch, this.#chars] = [[], 0];
@@ -283,7 +303,10 @@ class Import {
   }
 }
 
-/** Extracts the original's id from the origin of a copy, or returns an empty string. */
+/**
+ * A memory that was copied from another scope has the origin `<scope>#<id>`, or just the id. Returns that id, or an empty string
+ * for any other origin.
+ */
 function originalIdInOrigin(origin: string): string {
   return /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/.exec(origin)?.[1] ?? '';
 }

@@ -14,6 +14,8 @@ export class UnreadableText extends Error {
 export async function* decodeLines(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<string, void> {
   let decoder: InstanceType<typeof TextDecoder> | null = null;
   let [head, rest, count] = [Buffer.alloc(0), '', 0];
+  // Decodes one chunk and returns its complete lines. The incomplete last line stays in `rest`. `stream` is false at the end of
+  // the input.
   const decode = (bytes: Uint8Array, stream: boolean): string[] => {
     decoder ??= new TextDecoder(detectEncoding(bytes), { fatal: true });
     const notText = (before: string, what = 'is not valid UTF-8 or UTF-16'): UnreadableText =>
@@ -45,6 +47,7 @@ export async function* decodeLines(chunks: AsyncIterable<Uint8Array | string>): 
   yield* decode(head, false);
 }
 
+/** Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII characters. */
 function detectEncoding([a, b, c, d]: Uint8Array): string {
   if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return 'utf-16le';
   return (a === 0xfe && b === 0xff) || (a === 0 && c === 0) ? 'utf-16be' : 'utf-8';

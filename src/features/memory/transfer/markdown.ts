@@ -14,12 +14,14 @@ import { type ReadResult, takeExportedItems } from './formats.ts';
 const PREFIX_CHARS_MAX = 1000;
 const LEAD_IN_CHARS_MAX = 200;
 const TAG_CHARS_MAX = 128;
-/** Names that say nothing about the subject of a note. */
+/** Titles and headings that say nothing about the subject of a note. They are left out of an entry's prefix. */
 const GENERIC_TITLE =
   /^(claude(\.local)?|agents?|gemini|copilot-instructions|readme|index|memory|memories|notes?|untitled)(\.md)?$/i;
 const MARKERS = /^\s*([-*+]|#{1,6}|\d+[.)])\s+/;
+/** Matches `#tag`, but not a hexadecimal colour such as `#fff`. */
 const HASHTAG = /(?<=^|\s)#(?![\da-f]{3}\b|[\da-f]{6}\b|[\da-f]{8}\b)([\p{L}_][\p{L}\p{M}\p{N}_/-]*)/giu;
 
+/** The text of one entry, with its first line number and the headings above it. */
 interface Block {
   readonly line: number;
   readonly headings: readonly string[];
@@ -53,6 +55,7 @@ export function* readNote(lines: string[], name: string | null): Generator<ReadR
   const title = front.title ?? (hasTitle ? '' : stem);
   const at = front.at ?? parseEntryTime(stem); // a daily note has its date as the file name
   const blocks = [...(front.rest === '' ? [] : [{ line: 1, headings: [], text: front.rest }]), ...splitIntoBlocks(root, lines)];
+  // A block of only hashtags is no entry. Its tags apply to the whole note.
   const isTagLine = ({ text }: Block): boolean => text.replaceAll(HASHTAG, '').trim() === '';
   const noteTags = [...front.tags, ...blocks.filter(isTagLine).flatMap(({ text }) => extractHashtags(text))];
   for (const block of blocks) {
@@ -68,6 +71,10 @@ export function* readNote(lines: string[], name: string | null): Generator<ReadR
   }
 }
 
+/**
+ * Walks the top-level nodes of the syntax tree, and takes each block's text from `lines` as it was written. `outline` is the
+ * stack of headings above the current node.
+ */
 function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[] {
   const blocks: Block[] = [];
   const source = (from: number, to: number): string =>
@@ -131,6 +138,7 @@ function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[]
   return blocks;
 }
 
+/** Whether a paragraph introduces a list: it is short and ends with a colon. It is then repeated before each bullet. */
 function isLeadIn(text: string): boolean {
   return text.length <= LEAD_IN_CHARS_MAX && /[:：][*_]*$/.test(text);
 }

@@ -1,6 +1,7 @@
 /**
- * The import keys of the paragraphs of Markdown notes. A key ends with two source hashes, one for the path that was imported and
- * one for the paragraph's file. A later import of the same path or file uses them to find the paragraphs that it replaces.
+ * Import keys for the paragraphs of Markdown notes. An import key lets a later import recognize an entry as a duplicate. A
+ * paragraph's key is `<content hash>@<root hash>@<file hash>`, where the root is the file or folder that the user imported. A
+ * later import of the same root or file uses these two *source* hashes to find the paragraphs that it replaces.
  */
 import { realpathSync } from 'node:fs';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -24,8 +25,8 @@ export function sourcesIn(key: string): readonly string[] {
 }
 
 /**
- * Returns a key that is equal for duplicates from any source. A paragraph whose validity has ended (`validTo`) gets a different
- * key, so that it can be imported again.
+ * Returns the import key without its source hashes, so that it is equal for duplicates from any source. A paragraph whose
+ * validity has ended (`validTo`) gets a different key, so that the same text can be imported again.
  */
 export function duplicateKey(key: string, validTo: number | null | undefined): string {
   return key.replace(SOURCES, validTo == null ? '' : `/${validTo}`);

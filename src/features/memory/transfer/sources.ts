@@ -5,7 +5,10 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import { formatFromExtension, type ReadResult, type TransferFormat } from './formats.ts';
 import { decodeLines, UnreadableText } from './lines.ts';
 
-/** A value that was read, with its file. `file` is null for a stream. */
+/**
+ * A value that was read, or a problem, with its file. `file` is null for a stream. `isNote` marks a value from a named Markdown
+ * file.
+ */
 export type Located = ReadResult & { readonly file: string | null; readonly isNote?: boolean };
 
 /** Whether the path can be read twice. A pipe cannot. */

@@ -1,6 +1,9 @@
 /**
  * The part of memory import and export that runs in the process that has the memory open. Arguments and results are JSON, so that
  * other processes can call it.
+ *
+ * Each imported entry has an import `key`, by which a repeated import recognizes it. A *note* is an imported Markdown file, which
+ * has one entry for each paragraph.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
@@ -24,11 +27,12 @@ import { duplicateKey } from './note-keys.ts';
 const PAGE_RECORDS = 256;
 const PAGE_CHARS = 1_000_000;
 const KEYS_KEPT_MS = 10_000;
+/** Passed to `parseRequester`, so that no agent has an operator's extra access during an import or export. */
 const NO_OPERATORS: ReadonlySet<string> = new Set();
 
 /**
- * The result for one imported entry. `known` means that the memory already had it, and `differs` that it had it with other
- * content.
+ * The result for one imported entry. `known` means that the store already had the entry. `differs` means that the store has an
+ * entry with the same key but other content.
  */
 export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
 
@@ -60,8 +64,8 @@ export class TransferStore {
   readonly #client: Client;
   readonly #isAgreedOnly: boolean;
   /**
-   * The deduplication index: memory ids by scope and key. It is built when an import starts, and dropped soon after the last one
-   * ends.
+   * The deduplication index, which maps `<scope> <key>` to a memory id. It is built when an import starts, and dropped soon after
+   * the last import ends.
    */
   readonly #known = new Map<string, string>();
   /** The ids of the imports for which `#known` is up to date. */
@@ -70,7 +74,10 @@ export class TransferStore {
   #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  /** With `isAgreedOnly`, consensus proposals are not exported, because an import could not tell them from agreed memories. */
+  /**
+   * Set `isAgreedOnly` for a memory in a consensus group. Memories that are only proposed to the group are then not exported,
+   * because an import could not tell them from agreed ones.
+   */
   constructor(records: MemoryRecords, client: Client, isAgreedOnly = false) {
     this.#isAgreedOnly = isAgreedOnly;
     this.#records = records;
@@ -114,7 +121,10 @@ export class TransferStore {
     return { notes, next: page.length < PAGE_RECORDS ? null : page.at(-1)!.key };
   }
 
-  /** The scopes that `agent` exports: those that it names, or else the ones that it may read and that may leave this host. */
+  /**
+   * Returns the scopes that `agent` exports. These are the `named` scopes if any are given. Otherwise they are all scopes that
+   * the agent may read, that are not end-to-end encrypted and that have no region restriction. The rest are listed in `withheld`.
+   */
   async exportScopes(agent: string, named: readonly string[] | null): Promise<ExportScopes> {
     await this.#client.settled();
     const requester = parseRequester(agent, undefined, NO_OPERATORS);
@@ -166,8 +176,10 @@ export class TransferStore {
       const record = value as unknown as memory.EngramRecord;
       if (!scopes.includes(baseScopeName(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
+      // A `contested` memory has an open conflict. Its other values are exported only if they are its own concurrent revisions.
       const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
-      const links = record.links.filter(({ kind }) => kind !== REPLACES); // such a link has meaning only in this consensus group
+      // A `REPLACES` link belongs to a consensus proposal, and means nothing elsewhere.
+      const links = record.links.filter(({ kind }) => kind !== REPLACES);
       const entry = toExportEntry({ ...record, links }, exportedScopeName(baseScopeName(record.scope), path), hasRevisions);
       entries.push(entry);
       chars += JSON.stringify(entry).length;
@@ -193,6 +205,10 @@ export class TransferStore {
     this.#imports.add(importId);
   }
 
+  /**
+   * Stores one batch. A request with `into` updates that memory: it ends its validity or adds references. Any other request
+   * creates a memory, unless it duplicates a stored memory or an earlier entry of the batch.
+   */
   async #store(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const pending = new Map<string, Promise<Stored>>();
     const stored = entries.map(async ({ id, request }): Promise<Stored> => {
@@ -227,7 +243,7 @@ export class TransferStore {
     return null;
   }
 
-  /** Adds the references that an imported memory lacks. `origin` is the id of the original. */
+  /** Adds the references that an imported memory lacks. If the memory is a copy, `origin` is the id of its original. */
   async #link(agent: string, id: string, { links = [], sources = [], origin }: memory.ImportRequest): Promise<Stored> {
     const record = this.#records.engram(id);
     if (record?.imported === undefined || record.author !== agent) return { id, state: 'known' };
@@ -245,7 +261,7 @@ export class TransferStore {
   /** Ends the validity of a paragraph that its note no longer has. */
   async #end(agent: string, id: string, validTo: number): Promise<Stored> {
     const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
-    this.#imports.clear(); // its deduplication key has changed, so the index must be rebuilt
+    this.#imports.clear(); // ending changes the memory's deduplication key, so the index must be rebuilt
     return answer.ok ? { id, state: 'known' } : { refused: answer.message };
   }
 
@@ -255,8 +271,8 @@ export class TransferStore {
   }
 
   /**
-   * Returns the ids of the facts whose open conflict is between their own revisions. The sides of other conflicts are separate
-   * memories, which are exported anyway.
+   * Returns the ids of the facts (subject, relation, object) whose open conflict is between revisions of the same memory. In
+   * other conflicts, the `sides` are separate memories, which are exported anyway.
    */
   #revisedFacts(): ReadonlySet<string> {
     const ids = new Set<string>();
@@ -278,13 +294,17 @@ export class TransferStore {
   }
 }
 
-/** Leaves out instant memories, which expire, and verifications, which are valid only with their author's signature. */
+/**
+ * Leaves out memories of the type `instant`, which are short-lived. It also leaves out an agent's verifications of other
+ * memories, which are valid only with that agent's signature.
+ */
 function isExported({ type, relation }: memory.EngramRecord): boolean {
   return type !== 'instant' && relation !== 'trust:holds' && relation !== 'trust:fails';
 }
 
 /**
- * Returns a scope's name in the export. The exporter's own scopes get their short names, so that another user can import them.
+ * Returns a scope's name in the export. `path` is the exporting agent's name. That agent's own scopes become just `agent` or
+ * `instance`, so that another agent can import them as its own.
  */
 function exportedScopeName(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
   if (scope === `agent/${path}`) return { scope: 'agent' };

@@ -3,7 +3,8 @@
  * multiplied into a stored value would compound with every copy. All values are in thousandths.
  */
 /**
- * Returns a statement's authority, which caps its confidence: the minimum of the author's own limit and its sources' authorities.
+ * Returns a statement's *authority*, the upper limit on its confidence. It is the minimum of the limit for its author (`own`) and
+ * the authorities of the statements that it derives from (`sources`).
  */
 export function cappedAuthority(own: number, sources: readonly number[]): number {
   return Math.min(own, ...sources);

@@ -1,9 +1,12 @@
 /**
- * Scores authors by verdicts on their claims. A score depends only on the set of evidence and the time, so replicas with the same
- * evidence agree, whatever its order of arrival (up to `VERDICTS_MAX` verdicts). Old evidence decays, and the score returns to
+ * Scores the reliability of authors. A *claim* is a memory that an author wrote, and a *verdict* (`Evidence`) is another agent's
+ * finding that the claim is true or false. A score depends only on the set of verdicts and the time, so replicas with the same
+ * verdicts agree, whatever their order of arrival (up to `VERDICTS_MAX` verdicts). Old verdicts decay, and the score returns to
  * its initial value.
  *
- *   score = initial + sum over evidence of decay^age x (boost or -penalty)      clamped to 0..1000; age in whole time buckets
+ *   score = initial + sum over verdicts of decay^age x (boost or -penalty)      clamped to 0..1000
+ *
+ * Age is counted in whole *buckets*: time intervals of a configured length, such as a day.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -22,9 +25,10 @@ export interface Evidence {
 
 type Rules = Extract<memory.TrustRules, { readonly model: 'reputation' }>;
 
-const VERDICTS_MAX = 10_000; // the oldest is dropped beyond this; scoring takes about a millisecond even with one bucket each
-const BUCKETS_MAX = 8; // distinct bucket lengths that are cached; each federation can have its own
+const VERDICTS_MAX = 10_000; // beyond this the oldest verdict is dropped, so scoring takes at most about a millisecond
+const BUCKETS_MAX = 8; // counters are cached for this many bucket lengths; each federation can configure its own
 
+/** The numbers of positive and negative verdicts on one author, in one scope and time bucket. */
 interface Counter {
   readonly scope: string;
   /** The index of the time bucket. */
@@ -40,7 +44,7 @@ interface Counter {
 export class Reputation {
   /** Verdicts by id, grouped by rater, author and claim. */
   readonly #verdicts: LargeMap<string, Map<string, Evidence>> = new LargeMap();
-  /** By verdict id, its group's key in `#verdicts` and its arrival number. */
+  /** For each verdict id: the key of its group in `#verdicts` (`claim`), and its arrival number (`turn`). */
   readonly #claims: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
   /** Verdict ids by arrival number, starting at `#oldest`. */
   readonly #idsByArrival: LargeMap<number, string> = new LargeMap();
@@ -93,6 +97,7 @@ export class Reputation {
     return scores;
   }
 
+  /** Modifies one group of verdicts, and updates the counters for the change in that group's latest verdict. */
   #change(claim: string, change: (verdicts: Map<string, Evidence>) => void): void {
     const words = this.#verdicts.get(claim) ?? new Map<string, Evidence>();
     const before = latest(words.values());

@@ -1,6 +1,6 @@
 /**
- * Evaluates any of the trust models to one table of a viewer's trust in each author, in thousandths. The key `*` has the default
- * for all other authors.
+ * Builds the table of one agent's (the viewer's) trust in each author of memories, in thousandths, under whichever trust model is
+ * configured. The key `*` has the default for all other authors.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -11,8 +11,8 @@ import { transitiveTrust, type Vouch } from './transitive.ts';
 const DAY: Millis = 86_400_000;
 
 /**
- * Every author starts at two thirds. A confirmed claim gains a tenth of what a refuted one costs. Evidence has a half-life of a
- * month.
+ * Every author starts at two thirds. A memory that another agent confirms gains its author a tenth of what a refuted memory
+ * costs. Evidence has a half-life of a month.
  */
 export const DEFAULT_TRUST: memory.TrustRules = {
   model: 'reputation',
@@ -25,9 +25,11 @@ export const DEFAULT_TRUST: memory.TrustRules = {
 
 export interface TrustBasis {
   readonly viewer: string;
+  /** Agents' confirmations and refutations of each other's memories. */
   readonly evidence: Reputation;
   /** Whether the viewer may read this scope. */
   readonly readable: (scope: string) => boolean;
+  /** Agents' direct statements of how much they trust each other. */
   readonly vouches: readonly Vouch[];
   readonly now: Millis;
 }
@@ -35,8 +37,8 @@ export interface TrustBasis {
 const NAMED_MAX = 1024; // authors per table, which is sent with every search
 
 /**
- * Builds the viewer's trust table. If there are too many authors, it keeps first those furthest below the default, then the most
- * trusted.
+ * Builds the viewer's trust table. If there are more than `NAMED_MAX` authors, it gives priority to the least trusted of those
+ * below the default, and then to the most trusted.
  */
 export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonly<Record<string, number>> {
   switch (rules.model) {
