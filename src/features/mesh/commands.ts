@@ -1,4 +1,8 @@
-/** Routes each command for a running mesh to its handler in `commands/`, and keeps a command history for the mesh's report. */
+/**
+ * Routes each command for a running mesh to its handler in `commands/`, and keeps a command history for the mesh's report. A
+ * reply's `says` are its output lines. With `plan`, a command is a dry run. The command `say` carries a *sentence*: an operator's
+ * request in natural language, which `Conversation` interprets.
+ */
 import type { Said } from './report.ts';
 import { incidentLines, refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
@@ -61,7 +65,8 @@ export class Desk {
       });
       if (this.#history.length > HISTORY_MAX) this.#history.shift();
     }
-    // Jobs are done by external programs and people, so their results are real even if the mesh's agents are synthetic.
+    // A job is a task for an external program or a person. Its result is real even if the mesh's agents are `synthetic`, which
+    // means that they run no user code.
     const isJobCommand = answer.jobs !== undefined || JOB_COMMANDS.has(request.verb);
     return { synthetic: this.#mesh.synthetic && !isJobCommand, ...answer };
   }
@@ -144,7 +149,8 @@ export class Desk {
     if (this.#model === undefined || request.calls !== undefined) return this.#sentences.say(request);
     const translated = await translateSentence(request.text ?? '', this.#model, { cwd: process.cwd(), env: process.env });
     if (translated.ok) return this.#sentences.say({ ...request, ...translated.value });
-    await this.#sentences.say({ calls: [] }); // drops the plan that awaits confirmation, as any rejected sentence does
+    // A sentence with no calls is rejected, which cancels any plan that awaits confirmation.
+    await this.#sentences.say({ calls: [] });
     return refused(translated.problem.what, translated.problem.next);
   }
 }

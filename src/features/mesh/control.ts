@@ -14,8 +14,9 @@ import { taskMs } from './live/timing.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation may take a minute
-/** Commands that wait for the user's module. `PHASES_MAX` is the most phases that one of their strategies has. */
+/** The commands that wait for the user's agent code, and so get a longer timeout: one task's time limit for each phase. */
 const CALLING = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
+/** The most phases that any delivery strategy has. */
 const PHASES_MAX = 5;
 
 /** The sockets that `offerMesh` serves, by project directory. */
@@ -28,7 +29,7 @@ export interface MeshServer extends ControlServer {
 
 /** Answers requests until it is closed. Until `up` is called, it replies that the mesh is starting. */
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
-  await withdraw(place); // an explicit server replaces one from `offerMesh`
+  await withdraw(place); // replaces a socket that `offerMesh` opened
   const began = performance.now();
   let commands: Desk | null = null;
   const server = await serveHost(meshHostFile(place), async (request) => {
@@ -50,7 +51,10 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
   return { ...server, up: (live) => void (commands = new Desk(live)) };
 }
 
-/** Serves a program's mesh until it is closed, unless a mesh is already served for this directory. */
+/**
+ * Serves a mesh that a program opened, so that the CLI can reach it, until that mesh is closed. Does nothing if a mesh is already
+ * served for this directory.
+ */
 export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
   if (meshIsLive(place)) return;
   const down = (): void => void live.close().catch((error: unknown) => process.emitWarning(errorMessage(error)));
@@ -70,11 +74,12 @@ async function withdraw(place: string): Promise<void> {
   await server?.close();
 }
 
-/** Whether a mesh is running for this directory. It removes the files that a killed one left behind. */
+/** Whether a mesh is running for this directory. If a mesh was killed, this removes the files that it left behind. */
 export function meshIsLive(place: string): boolean {
   return !clearDeadHost(meshHostFile(place));
 }
 
+/** Sends a command to the running mesh. The timeout includes the wait for the command's target time (`untilT`). */
 export async function callMesh(place: string, request: MeshCommandRequest): Promise<Outcome<MeshCommandReply>> {
   const task = CALLING.includes(request.verb) ? (request.stages?.length ?? PHASES_MAX) * taskMs(request.minutes) : 0;
   const reply = await callHost(meshHostFile(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);

@@ -1,6 +1,10 @@
 /**
  * The commands that change a running mesh: heal, freeze, kill, add, exclude, calibrate, resolve and backup. With `plan`, they are
  * dry runs that only describe their effect.
+ *
+ * A `target` selects agents, such as `mesh`, `sector/7` or `class/D`, where a class (A to F) is a kind of agent, such as edge or
+ * GPU. A *lost* agent is one that is offline. `catchUp` replays the broadcasts that agents have missed. A reply's `says` are its
+ * output lines, and `next` suggests a follow-up command.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { CLASSES } from '../core/index.ts';
@@ -12,7 +16,7 @@ import { skillsWith } from '../live/start.ts';
 import type { Line, MeshCommandRequest, MeshCommandReply } from './types.ts';
 import { unknownTarget, countLost } from './replies.ts';
 
-/** Enough rounds for an agent's own measurements to outweigh the defaults of its class. */
+/** Rounds of latency measurement. This many let an agent's own measurements outweigh the defaults of its class. */
 const MEASURED_TIMES = 5;
 const HEALED_MS_MAX = 60_000;
 const POLL_MS = 100;
@@ -25,6 +29,10 @@ export class AdminCommands {
     this.#mesh = live;
   }
 
+  /**
+   * Restarts the target's offline agents, reloads its quarantined agents and closes its circuit breakers, and waits for the
+   * result. `ills` counts how many of each there are.
+   */
   async heal(target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return unknownTarget(target);
@@ -92,10 +100,12 @@ export class AdminCommands {
       command === 'freeze'
         ? `freeze ${target}: ${pluralize(agents.length, 'agent')} get no new work; ${pluralize(underWay.length, 'operation')} in progress will finish, and state is kept`
         : `thaw ${target}: ${pluralize(agents.length, 'agent')} can take new work`;
+    // The id of a halt that covers the target. A thaw cannot lift a halt.
     const held = command === 'thaw' ? this.#mesh.heldBy(target) : null;
     if (held !== null)
       return refused(`${target} is stopped by ${held}; end that with: skein resume ${held}`, 'skein halt --list');
-    // A thaw ends the freeze of exactly its target, so agents under another freeze would stay frozen.
+    // A thaw ends only a freeze of exactly its target. Refuse it if the target's agents are frozen under another name, such as
+    // their sector, because they would stay frozen.
     const others = command === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
     const covered = frozen.includes(target) || others.length === 0 ? null : this.#mesh.frozenOf(others);
     if (covered !== null && agents.some((agent) => covered[agent] === 1))
@@ -108,7 +118,7 @@ export class AdminCommands {
     return { ok: true, says: [{ text: planText.replace(`${command} ${target}: `, ''), tone: 'strong' }], data: result, next };
   }
 
-  /** Stops a host thread with all its agents. */
+  /** Kills a host thread with all its agents, and measures how long the mesh takes to notice and to restart them. */
   async #killHost(target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return refused(`${target} does not exist in this mesh`, 'skein top');
@@ -128,7 +138,8 @@ export class AdminCommands {
     const noticedMs = await until(() => countLost(this.#mesh, agents) > 0);
     const backMs = await until(() => countLost(this.#mesh, agents) === 0);
     const left = countLost(this.#mesh, agents);
-    const runsModule = usualMs(this.#mesh.work) === null; // a module's memory ends with its thread
+    // Only a user's module has no known work time; its state is lost with the thread.
+    const runsModule = usualMs(this.#mesh.work) === null;
     await this.#mesh.catchUp();
     return {
       ok: left === 0,
@@ -148,6 +159,7 @@ export class AdminCommands {
     };
   }
 
+  /** Kills the target's agents, or `share` percent of them, to test recovery. */
   async kill(target: string, share: number | undefined, plan: boolean): Promise<MeshCommandReply> {
     if (target.startsWith('host/')) return this.#killHost(target, plan);
     const all = this.#mesh.agentsOf(target).filter((agent) => !this.#mesh.picture.isLost(agent));
@@ -166,7 +178,7 @@ export class AdminCommands {
       };
     const began = performance.now();
     this.#mesh.kill(agents);
-    // The coordinator is not told; wait until the hosts report the loss.
+    // The mesh's coordinator is not told about the kill. Wait until it learns of the loss from the hosts.
     let noticed = 0;
     while (noticed < agents.length && performance.now() - began < NOTICED_MS_MAX) {
       // oxlint-disable-next-line no-await-in-loop -- polling
@@ -174,6 +186,7 @@ export class AdminCommands {
       noticed = Math.max(noticed, countLost(this.#mesh, agents));
     }
     const tookMs = Math.round(performance.now() - began);
+    // Keep a snapshot of all agents for the mesh's report.
     this.#mesh.remember(`${pluralize(agents.length, 'agent')} of ${describeTarget(target)} killed`);
     return {
       ok: true,
@@ -257,6 +270,10 @@ export class AdminCommands {
     };
   }
 
+  /**
+   * Measures all agents' latency again. It also unfreezes the target's latency estimates, which freeze when a whole cluster
+   * changes speed at once.
+   */
   async calibrate(target: string): Promise<MeshCommandReply> {
     const done = (await this.#mesh.operate({ action: 'calibrate', target })) as { clusters?: number };
     const rounds = await this.#mesh.measure(MEASURED_TIMES);

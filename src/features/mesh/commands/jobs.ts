@@ -1,4 +1,8 @@
-/** The mesh commands for long-running work: jobs that run external programs, questions to people, and on-call hours. */
+/**
+ * The mesh commands for *jobs*, which are long-running tasks: an external program that an agent runs, or a question that waits
+ * for a person. It also has the commands that set which people are on call for such questions. A reply's `says` are its output
+ * lines, `next` suggests a follow-up command, and `jobs` lists the jobs that the caller should keep polling.
+ */
 import { HUMAN, type OnCallPerson, SKILLS } from '../core/index.ts';
 import { jobLines, refused, formatClockTime } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
@@ -13,6 +17,7 @@ export class JobCommands {
     this.#mesh = mesh;
   }
 
+  /** Builds the reply to an operation that has started jobs. */
   startedJobs(outcome: Begun): MeshCommandReply {
     const says = outcome.jobs.map(({ job, agent }) => ({
       text: `job ${job}: running on agent ${agent} (class ${this.#mesh.classOf(agent!)})`,
@@ -20,7 +25,10 @@ export class JobCommands {
     return { ...operationReply(outcome, says), jobs: outcome.jobs.map(({ job }) => job) };
   }
 
-  /** True if only people have the capability, or a person is on call for it. */
+  /**
+   * Whether a task with this capability goes to a person. That is so if the capability belongs to the class of human agents, or a
+   * person has on-call hours for it.
+   */
   async isForPeople(capability: string): Promise<boolean> {
     const isNamed = (each: { readonly capability: string }): boolean => each.capability === capability;
     if (SKILLS[HUMAN]!.some(isNamed)) return true;
@@ -35,6 +43,7 @@ export class JobCommands {
   }
 
   async list(): Promise<MeshCommandReply> {
+    // The first argument of `jobs` selects open jobs only, and the second is a limit.
     const [open, recent, people] = [
       await this.#mesh.jobs(true, 100),
       await this.#mesh.jobs(false, 20),
@@ -53,6 +62,7 @@ export class JobCommands {
     return { ok: true, says: [...none, ...peopleLines(people, Date.now())], data: people };
   }
 
+  /** Shows one job. If it was a finished stage of a pipeline, the reply continues with the next stage. */
   async show(number: number): Promise<MeshCommandReply> {
     const job = await this.#mesh.job(number);
     if (job === null) return refused(`job ${number} does not exist`, 'skein mesh jobs');
@@ -81,6 +91,10 @@ export class JobCommands {
     };
   }
 
+  /**
+   * Sets a person's on-call hours (`windows`), or removes them if there are none. `consents` are the capabilities whose requests
+   * the person approves in advance.
+   */
   async onCall({ name = '', windows = [], capability, consents = [] }: MeshCommandRequest): Promise<MeshCommandReply> {
     const capabilities =
       capability === undefined ? ['judgment', ...consents] : [...new Set([...capability.split(','), ...consents])];

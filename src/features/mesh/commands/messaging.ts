@@ -1,4 +1,10 @@
-/** The mesh commands that send something to agents: broadcast, ask and delegate. */
+/**
+ * The mesh commands that send something to agents: `broadcast` a message, `ask` a question, and `delegate` a task.
+ *
+ * A `strategy` for which `isCascade` is true sends to the agents in phases, and stops if a phase fails. `mesh.programs` lists the
+ * capabilities that run an external program. Work for those starts *jobs*, which finish after the reply. A reply's `says` are its
+ * output lines, and `next` suggests a follow-up command.
+ */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../phase-summary.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -27,7 +33,8 @@ export class MessagingCommands {
       return refused('broadcast needs a message', "skein broadcast 'market closed early today'");
     const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
-    // Broadcasts are ordered, so this one would have to wait for the earlier one's target time.
+    // Broadcasts to all agents are delivered in order, so this one would have to wait for the target time of a pending one. Their
+    // operation ids start with `sync-`.
     const first = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
     if (where === undefined && first !== undefined && first.target > Date.now() + QUEUE_MS_MAX)
       return refused(`another broadcast is scheduled for ${formatClockTime(first.target)}; send this one after it`, 'skein top');
@@ -35,6 +42,7 @@ export class MessagingCommands {
     const { strategy } = request;
     const isOrdered = strategy === 'wave' || strategy === 'priority-first';
     const says = isOrdered ? cascadeLines(outcome.result, 'received it', strategy) : arrivalLines(outcome);
+    // If the broadcast went to all agents, also report how many of them still lack a broadcast (`behind`).
     const isForEveryone = where === undefined && !(isOrdered && stoppedAfter(outcome.result, strategy) !== null);
     const answer = this.#reply(outcome, [...says, ...(isForEveryone ? behindLines(this.#mesh.behind) : [])], request);
     if (where === undefined || outcome.result.status !== 'PARTIAL') return answer;
@@ -50,7 +58,10 @@ export class MessagingCommands {
     return kind === 'class' ? { classes: [name as never] } : { [`${kind}s`]: [Number(name)] };
   }
 
-  /** Builds the reply, and names the phase after which delivery stopped, if it did. */
+  /**
+   * Builds the reply. If a cascade stopped early, the reply names the last phase, and any sectors that did not respond in the
+   * first phase (`#0`).
+   */
   #reply(outcome: Told, says: readonly Line[], { strategy, target = 'mesh' }: MeshCommandRequest): MeshCommandReply {
     const answer = operationReply(outcome, says);
     const phase = isCascade(strategy) ? stoppedAfter(outcome.result, strategy) : null;
@@ -101,6 +112,7 @@ export class MessagingCommands {
     return this.#reply(outcome, says, request);
   }
 
+  /** Gives a task to all selected agents in a cascade, to a pipeline of agents, to a person, or by default to one agent. */
   async delegate(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (request.text === undefined || request.text === '')
       return refused('delegate needs a task', "skein delegate 'analyse Q3' --capability reasoning");
@@ -120,7 +132,7 @@ export class MessagingCommands {
     const told = await this.#mesh.delegate(text, operationOptions(request, where));
     if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
     const [answer] = told.result.answers;
-    const agent = told.picture?.agents[0] ?? answer?.example; // the timing record (`picture`) may have been evicted
+    const agent = told.picture?.agents[0] ?? answer?.example; // `picture`, the operation's timing details, may no longer be kept
     const says: Line[] = [];
     if (agent !== undefined)
       says.push({
@@ -141,6 +153,7 @@ export class MessagingCommands {
     return { ...operationReply(told, says), next };
   }
 
+  /** Passes a task through one agent for each stage. `stages` lists the capability that each stage needs. */
   async #pipeline(text: string, stages: readonly string[], options: WorkOptions): Promise<MeshCommandReply> {
     if (stages.length === 0)
       return refused(
@@ -172,7 +185,7 @@ export class MessagingCommands {
     return operationReply(outcome, says);
   }
 
-  /** Whether agents run a user module. */
+  /** Whether the agents run a user's module. With `none` they do nothing, and with `pace` they only simulate a delay. */
   get #hasWork(): boolean {
     return this.#mesh.work !== 'none' && this.#mesh.work !== 'pace';
   }

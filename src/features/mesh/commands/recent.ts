@@ -6,6 +6,7 @@ import { MEASURE } from '../kpis.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { MeshCommandReply, Line } from './types.ts';
 
+/** The word that users see for each prefix of an operation id. */
 const KINDS: Readonly<Record<string, string>> = { sync: 'broadcast', record: 'broadcast', observe: 'question', act: 'task' };
 const CONFLICTS_MAX = 200;
 

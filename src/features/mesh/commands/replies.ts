@@ -4,11 +4,12 @@ import type { LiveMesh } from '../live-mesh.ts';
 import type { Told } from '../live/types.ts';
 import type { Line, MeshCommandReply } from './types.ts';
 
+/** Builds the reply to an operation from its result and timing details (`picture`). The caller's lines come first. */
 export function operationReply({ result, picture }: Told, says: readonly Line[]): MeshCommandReply {
   const { status, recommendation } = result;
   const ok = status === 'SUCCESS' || status === 'COMPLETE';
   const more: Line[] = ok ? [] : [{ text: `${status}${recommendation === '' ? '' : `: ${recommendation}`}`, tone: 'alarm' }];
-  // The operation succeeded although some agents were missing.
+  // A successful operation has a recommendation if some agents were missing.
   if (ok && recommendation !== '') more.push({ text: `note: ${recommendation}`, tone: 'conflict' });
   return { ok, says: status === 'REFUSED' ? more : [...says, ...outcomeLines(result), ...more], data: { result, picture } };
 }

@@ -6,6 +6,7 @@ import type { LiveMesh } from '../live-mesh.ts';
 import { unknownTarget } from './replies.ts';
 import type { MeshCommandReply, Line } from './types.ts';
 
+/** A reply, with the agents and jobs that it mentions, so that a follow-up command can refer to them. */
 interface Diagnosis {
   readonly agents: readonly number[];
   readonly jobs: readonly number[];
@@ -35,6 +36,7 @@ export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): P
   const members = targets.map((target) => new Set(mesh.agentsOf(target)));
   const unknown = targets.find((_, i) => members[i]!.size === 0);
   if (unknown !== undefined) return { agents: [], jobs: [], answer: unknownTarget(unknown) };
+  // All work in progress, the longest-running first.
   const all = await mesh.inHand(EXAMINED_MAX);
   const busy = all.filter(({ agent }) => targets.length === 0 || members.some((each) => each.has(agent)));
   const shown = busy.slice(0, STUCK_SHOWN);
@@ -60,7 +62,8 @@ async function diagnoseWait(
   all: readonly WorkInProgress[],
 ): Promise<string> {
   const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
-  // The default descriptions start with "its". Any other comes from a module that called `waitingOn` to name the cause.
+  // By default, `waitingOn` is a description that starts with "its". Any other text is a cause that the user's agent code has
+  // named itself.
   if (!waitingOn.startsWith('its '))
     return `${waitingOn} (${alike > 0 ? `${pluralize(alike, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
   const row = await mesh.agent(agent);

@@ -1,6 +1,10 @@
 /**
- * The read-only commands of a running mesh: the status of the mesh and its parts, top, KPIs, conflicts and the daily check. An
- * agent's "impedance" is the time that it needs to be ready for an operation.
+ * The read-only commands of a running mesh: the status of the mesh and its parts, top, KPIs, conflicts and the daily check. A
+ * reply's `says` are its output lines, and `next` suggests a follow-up command. An *escalated* conflict is an open one that is
+ * critical or overdue.
+ *
+ * An operator may follow up in natural language, such as "heal it". The status commands therefore tell the `Conversation` what
+ * they were `about`, and may offer an action that the operator can confirm.
  */
 import { type ConflictType, INCIDENTS_MAX, type Job, STRATEGY } from '../core/index.ts';
 import { contextText } from '../io/index.ts';
@@ -34,8 +38,9 @@ import { countLost } from './replies.ts';
 const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
 /** The text of the operations that only measure latency. */
 const MEASURED = 'measure';
-/** The time after an operation's target time that its last commit reports need to arrive. */
+/** How long after an operation's target time its last commit reports have arrived. */
 const SETTLED_MS = 300;
+/** An agent is slow if its impedance exceeds the mesh's mean both by this factor and by `SLOW_MS`. */
 const SLOW_TIMES = 2;
 const SLOW_MS = 200; // smaller increases are normal on a busy machine
 const TREND_MINUTES = 60;
@@ -153,6 +158,7 @@ export class StatusCommands {
     return (await this.#mesh.jobs(true, Infinity)).filter(({ state }) => state === 'asked');
   }
 
+  /** The data for `skein top`. `inHand` is the work in progress. */
   async top(): Promise<MeshCommandReply> {
     const [figures, inHand, status] = [await this.#mesh.figures(), await this.#mesh.inHand(10), await this.#mesh.status()];
     const shown = this.#lastOperation();
@@ -193,13 +199,17 @@ export class StatusCommands {
     };
   }
 
-  /** The last finished operation that a user started. */
+  /**
+   * The last finished operation that a user started. Latency measurements and replays of missed broadcasts (`catch-up`) do not
+   * count.
+   */
   #lastOperation(): OperationPicture | null {
     const isShown = ({ text, target, operation }: OperationPicture): boolean =>
       text !== MEASURED && !operation.startsWith('catch-up') && target < Date.now() - SETTLED_MS;
     return this.#mesh.picture.operations.find(isShown) ?? null;
   }
 
+  /** The data for the web console. `moment` is a snapshot of all agents. */
   async live(): Promise<MeshLive> {
     const [status, incidents, asked] = [await this.#mesh.status(), await this.#mesh.incidents(10), await this.#openQuestions()];
     const { startedAt, synthetic } = this.#mesh;
@@ -251,6 +261,7 @@ export class StatusCommands {
     return { ok: true, says: [...conflictLines(page), ...escalatedLines({ escalated }, Date.now())], data: page, ...next };
   }
 
+  /** A health checklist for the last 24 hours, with one `ok` or `warn` line for each check. */
   async daily(): Promise<MeshCommandReply> {
     const status = await this.#mesh.status();
     const incidents = await this.#mesh.incidents(INCIDENTS_MAX);
@@ -287,7 +298,7 @@ export class StatusCommands {
       ...kpis.rows
         .filter(({ name }) => /predictions|active|outage|people/.test(name))
         .map(({ name, label = name, value, target, met }) => {
-          // Calibration restarts with the process; the other figures are stored.
+          // The prediction figures are reset when the process restarts. The other figures are stored.
           const since = name.startsWith('predictions') && met !== null ? ' since start-up' : '';
           return check(met !== false, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
         }),
@@ -299,7 +310,9 @@ export class StatusCommands {
     return { ok: true, says, data: { status, incidents: day, openConflicts: open.conflicts, calibration, backedUpAt: backup } };
   }
 
-  /** The sector whose impedance grew most in the last day, or since start-up if that is shorter. */
+  /**
+   * Returns the checklist line for the sector whose impedance grew most in the last day, or since start-up if that is shorter.
+   */
   async #drift(): Promise<Line> {
     let [worst, grown] = ['', 1];
     for (const sector of this.#mesh.sectors.keys()) {

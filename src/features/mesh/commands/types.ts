@@ -6,7 +6,10 @@ import type { Moment } from '../report.ts';
 import type { OperationPicture } from '../monitor.ts';
 import type { AskOptions, MeshFigures, SectorHealth } from '../live/types.ts';
 
-/** One line of output. `alarm` marks rejections, open breakers and halts; `conflict` is informational. */
+/**
+ * One line of output. `tone` selects its style: `alarm` marks rejections, open circuit breakers and halts, and `conflict` marks a
+ * notice that is not an error.
+ */
 export interface Line {
   readonly text: string;
   readonly tone?: 'plain' | 'strong' | 'dim' | 'conflict' | 'alarm';
@@ -17,47 +20,59 @@ export interface MeshCommandRequest {
   readonly verb: string;
   /** The message, question or task. */
   readonly text?: string;
-  /** `mesh`, `sector/7`, `cluster/74`, `agent/812`, `class/E`. */
+  /** The agents to act on, such as `mesh`, `sector/7`, `cluster/74`, `agent/812` or `class/E`. */
   readonly target?: string;
   readonly capability?: string;
+  /** How many agents to ask. */
   readonly sample?: number;
   /** Delivery order; the default depends on the command. */
   readonly strategy?: mesh.Begin['strategy'];
   /** The capability of each pipeline stage. */
   readonly stages?: readonly string[];
+  /** The number of agents to add, the percentage to kill, or the number of items to list. */
   readonly count?: number;
   readonly priority?: 0 | 1 | 2 | 3;
   /** Target time in Unix milliseconds. Default: the earliest time at which a quorum can be ready. */
   readonly at?: number;
   /** Name of the approving person, which a severely degraded mesh requires. */
   readonly approvedBy?: string;
-  /** Conflict filters: type, maximum age, unresolved only, and the id to page back from. */
+  /** Lists only conflicts of this type. */
   readonly type?: string;
+  /** Lists only conflicts of the last so many hours. */
   readonly hours?: number;
+  /** Lists only unresolved conflicts. */
   readonly open?: boolean;
+  /** Lists the conflicts before the one with this id, for paging. */
   readonly before?: string;
   /** New agents fill existing clusters first. */
   readonly existing?: boolean;
   /** Describe the effect without applying it. */
   readonly plan?: boolean;
-  /** For a natural-language sentence: allow stopping work, but not resuming it. */
+  /** For a command in natural language: allows it to stop work, but not to lift a restriction. The web console sets it. */
   readonly tightens?: boolean;
   /**
-   * For a sentence: the tool calls into which a model translated it, and its reply if it made none. They replace the built-in
+   * For a command in natural language: the tool calls into which a model translated it. They are used instead of the built-in
    * grammar.
    */
   readonly calls?: readonly unknown[];
+  /** The model's reply, if it made no tool calls. */
   readonly reason?: string;
   /** Time limit in minutes. */
   readonly minutes?: number;
   /** How many agents are enough: a share above 0 and up to 1, or a count. */
   readonly quorum?: AskOptions['quorum'];
-  /** For a question to a module: repeat the slowest calls on standbys, which declares the question idempotent. */
+  /**
+   * For a question that the user's module answers: repeats the slowest calls on standby agents. This declares that the question
+   * is idempotent.
+   */
   readonly hedge?: boolean;
+  /** The number of a job: a long-running task of an external program or a person. */
   readonly job?: number;
-  /** On-call entry: the person, their hours, and the capabilities they approve in advance. */
+  /** The person who is on call, or who answers a job. */
   readonly name?: string;
+  /** The person's on-call hours. */
   readonly windows?: mesh.OnCall['windows'];
+  /** The capabilities whose requests the person approves in advance. */
   readonly consents?: readonly string[];
 }
 
@@ -87,7 +102,10 @@ export interface MeshTop {
   /** Questions that wait for a person. */
   readonly asked: readonly Job[];
   readonly sectors: readonly SectorHealth[];
-  /** The last finished operation. `told` is the number of invited agents. */
+  /**
+   * The last finished operation. `at` is its target time and `told` the number of invited agents. `inWindow` agents committed
+   * within `windowMs` of the target time.
+   */
   readonly last: {
     readonly verb: string;
     readonly text: string;
@@ -97,14 +115,17 @@ export interface MeshTop {
     readonly windowMs: number;
     /** False if it had no target time: `inWindow` then counts the calls that returned within the time limit. */
     readonly timed?: boolean;
-    /** Median commit time after the target time. */
+    /** How long after the target time the median agent committed. */
     readonly lateMs: number | null;
   } | null;
   /** Newest first. */
   readonly incidents: readonly Incident[];
 }
 
-/** The data that the console draws twice a second. */
+/**
+ * The data that the web console draws twice a second. `moment` is a snapshot of all agents, and `last` has the timing of the last
+ * finished operation.
+ */
 export interface MeshLive extends Pick<MeshTop, 'at' | 'startedAt' | 'synthetic' | 'status' | 'incidents' | 'asked'> {
   readonly moment: Moment;
   readonly last: OperationPicture | null;
