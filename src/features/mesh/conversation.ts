@@ -1,6 +1,10 @@
 /**
- * Handles an operator's natural-language commands to a mesh, such as `skein mesh "heal sector 7"`. It answers questions, shows a
- * plan for every change, and runs the plan after a yes. It keeps the pending plan, and what "it" and "them" refer to.
+ * Handles an operator's natural-language commands to a mesh, such as `skein mesh "heal sector 7"`.
+ *
+ * A sentence is parsed into *calls*, each of which is a question or a change. Questions are answered at once. A change becomes a
+ * `Plan`, which has a description (`says`) and a function (`act`). The plan is shown, and runs only when the next sentence
+ * confirms it. An answer can also *suggest* a plan, in a line that is called an *offer*. The conversation keeps the one pending
+ * plan, and the *topic*: what "it" and "them" refer to.
  */
 import type { MeshCommandReply, MeshCommandRequest, Line } from './commands/types.ts';
 import { slowestAgents, stuckAgents } from './commands/slow-agents.ts';
@@ -11,12 +15,13 @@ import { nearestCommands, parseSentence, type Reading } from './natural-language
 import { inOrder, type Plan, Planner, type Run } from './natural-language/plans.ts';
 import { NO_TOPIC, resolveTargets, type Topic, UnclearSentenceError } from './natural-language/references.ts';
 
+/** A plan that awaits confirmation, until the time `until`. */
 interface Pending {
   readonly steps: readonly Plan[];
   readonly until: number;
   /**
-   * Where the plan was shown, and so may be confirmed. It is null for a suggestion that replaced a requested plan, where a yes
-   * could mean either.
+   * Where the plan was shown, and so may be confirmed. It is null if a suggestion has replaced a plan that the operator asked
+   * for. A yes could then mean either plan, so it shows the plan again instead of running it.
    */
   readonly seenIn: 'terminal' | 'console' | null;
   readonly isSuggestion: boolean;
@@ -56,7 +61,10 @@ export class Conversation {
     return this.#suggest(this.#planner.routeAround(agents.map((agent) => `agent/${agent}`)));
   }
 
-  /** Handles one sentence. `tightens` is set for the web console, which may stop work but not lift a restriction. */
+  /**
+   * Handles one sentence. If a model has translated it, `calls` and `reason` are the model's tool calls and reply. `tightens` is
+   * set for the web console, which may stop work but not lift a restriction.
+   */
   async say({ text = '', calls, reason = '', tightens = false }: Omit<MeshCommandRequest, 'verb'>): Promise<MeshCommandReply> {
     const reading = calls === undefined ? parseSentence(text) : readCalls(calls, reason);
     // Sentences are interpreted one at a time, but a confirmed plan may run for minutes and must not hold up the next.
@@ -74,7 +82,10 @@ export class Conversation {
     }
   }
 
-  /** Returns the answer, or the confirmed action. */
+  /**
+   * Interprets a parsed sentence (`reading`). Returns the reply, or a function that runs the plan if it is confirmed or changes
+   * nothing.
+   */
   async #interpret(
     text: string,
     reading: Reading,
@@ -90,11 +101,13 @@ export class Conversation {
     const speaker = tightens ? 'console' : 'terminal';
     const { calls } = reading;
     if (calls.length === 0 && pending === null) return refused('there is no pending action to confirm', EXAMPLES);
+    // A sentence without calls is a bare yes, which refers to the pending plan.
     const { answers, steps } = calls.length === 0 ? { answers: [], steps: pending!.steps } : await this.#prepare(calls);
     const suggested = this.#current;
     const isConfirmed = reading.kind === 'yes' && pending?.seenIn === speaker && planKey(steps) === planKey(pending.steps);
     const runsNow = isConfirmed || steps.every(({ isEmpty }) => isEmpty === true);
-    // A question in the sentence may have left a suggestion. Only one plan can wait for a yes, so only one is shown.
+    // Answering a question in this sentence may have produced a suggestion. Only one plan can be pending, so the suggestion is
+    // kept only if the sentence's own plan runs now and differs from it. All other offers are removed from the output.
     const isSuggesting = runsNow && suggested !== null && planKey(suggested.steps) !== planKey(steps);
     const offer = isSuggesting ? answers.flatMap(({ says }) => says).findLast(isOffer) : undefined;
     const shown = answers.map((answer) => ({ ...answer, says: answer.says.filter((line) => line === offer || !isOffer(line)) }));
@@ -125,12 +138,12 @@ export class Conversation {
         continue;
       }
       const named = call.tool === 'recent' ? undefined : call.input.targets;
-      // "What are they stuck on?" may be the first sentence, in which case it means all agents.
+      // A question without targets is about the whole mesh. So is "What are they stuck on?" if there is no topic yet.
       const isAboutAll = named === undefined || (call.tool === 'stuck' && named[0] === 'them' && isBlank(topic));
       const targets = isAboutAll ? [] : resolveTargets(this.#mesh, topic, { targets: named });
       const act = (): Promise<MeshCommandReply> => this.#read(call, targets);
-      // A question about stuck agents is answered now, because it motivates the change before it. Any other runs after that
-      // change.
+      // A question that follows a change becomes a step of the plan, and is answered after that change. A question about stuck
+      // agents is the exception: it is answered now, because it explains why the change is needed.
       if (steps.length > 0 && call.tool !== 'stuck') {
         const says = `show ${call.tool.replace('_', ' ')}${targets.length === 0 ? '' : ` of ${targets.join(', ')}`}`;
         steps.push({ says, key: '', targets, isEmpty: true, act });
@@ -153,7 +166,7 @@ export class Conversation {
         const more = call.tool === 'conflicts' ? { open: true, count: 10 } : {};
         const answer = await inOrder(targets.map((target) => () => this.#run({ verb: call.tool, target, ...more })));
         if (targets.length === 1) return answer;
-        // Each sector's status has its own suggestion, and a yes could mean any of them.
+        // With several targets, each status may have its own suggestion, and a yes could mean any of them. Drop them all.
         this.about(targets);
         this.#pending = null;
         return { ...answer, says: answer.says.filter((line) => !isOffer(line)) };

@@ -1,7 +1,8 @@
 /**
- * Measures how well a mesh coordinator predicts the time that its agents need to prepare for an operation: the prediction error,
- * the warm-up of a new agent, and the recovery after a change in latency. Each `Dispatch` adds its observations when its
- * operation ends. The counts start at zero when the coordinator starts.
+ * Measures how well a mesh coordinator predicts the time that its agents need to prepare for an operation. A prediction *holds*
+ * if the agent is ready in time. There are three metrics: the prediction error, the warm-up of a new agent, and the recovery
+ * after a change in latency. The observations of each operation are added when it ends. The counts start at zero when the
+ * coordinator starts.
  */
 
 import { SETTLED_AFTER } from './registry.ts';
@@ -13,7 +14,8 @@ export interface Accuracy {
   /** How many observations of an agent are needed before 95 % of its predictions hold. */
   readonly coldStart: number | null;
   /**
-   * The longest run of consecutive rounds in which the share of late agents exceeded the plan by more than one percentage point.
+   * The longest run of consecutive rounds in which the share of late agents was more than one percentage point above the planned
+   * share. A round is one large operation, or several small ones.
    */
   readonly recovery: number | null;
 }
@@ -25,7 +27,7 @@ const COLD_SHARE = 0.95;
 /** The minimum sample size. With fewer, single agents would dominate a metric. */
 const SAMPLES_MIN = 200;
 
-/** Of `of` predictions, `held` were met. */
+/** Counts predictions: `of` is their total, and `held` is how many of them held. */
 interface Count {
   held: number;
   of: number;
@@ -38,14 +40,15 @@ function add(count: Count, held: boolean): void {
 
 export class AccuracyCounts {
   readonly #near: Count = { held: 0, of: 0 };
-  /** Indexed by the number of earlier observations of the agent. */
+  /** The predictions for new agents, indexed by the number of earlier observations of the agent. */
   readonly #cold: readonly Count[] = Array.from({ length: COLD_COUNTS }, () => ({ held: 0, of: 0 }));
+  /** The current round. `tau` sums the planned probabilities in thousandths, which gives the expected number of ready agents. */
   readonly #round = { held: 0, of: 0, tau: 0 };
   #rounds = 0;
   #missedRounds = 0;
   #longestMissedRun = 0;
 
-  // The per-agent methods take no floating-point arguments, because each would be boxed and add garbage collection.
+  // The two `record` methods run for every agent, so they take no floating-point arguments, which V8 would allocate on the heap.
 
   /** Records whether a class A agent was ready within `NEAR_MS` of the predicted time. */
   recordPrecision(wasNear: boolean): void {
@@ -64,12 +67,15 @@ export class AccuracyCounts {
   recordPrediction(seen: number, tau: number, wasReady: boolean): void {
     const [cold, round] = [this.#cold[seen], this.#round];
     if (cold !== undefined) add(cold, wasReady);
-    if (seen < SETTLED_AFTER) return; // a new agent's misses do not indicate a change in latency
+    if (seen < SETTLED_AFTER) return; // skip a new agent, whose misses do not indicate a change in latency
     add(round, wasReady);
     round.tau += tau;
   }
 
-  /** Called when an operation ends. Small operations accumulate into one round until it has a sample for every two agents. */
+  /**
+   * Called when an operation ends, with the number of agents in the mesh. Evaluates the round, once it has at least one sample
+   * for every two agents.
+   */
   endOperation(agents: number): void {
     const { held, of, tau: thousandths } = this.#round;
     const tau = thousandths / 1_000;
@@ -84,7 +90,7 @@ export class AccuracyCounts {
   }
 
   read(): Accuracy {
-    // Find the smallest observation count from which 95 % of the predictions held.
+    // Find the smallest number of earlier observations from which on 95 % of the predictions held.
     let coldStart = this.#cold.findLastIndex(({ of }) => of >= SAMPLES_MIN) + 1;
     const isKnown = coldStart > 0;
     for (let from = coldStart - 1, held = 0, of = 0; from >= 0; from--) {

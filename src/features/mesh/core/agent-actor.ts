@@ -1,11 +1,17 @@
 /**
- * The `mesh-agents` actor, which plays the agents of one host in a simulated mesh. An agent prepares as soon as it receives an
- * operation, waits, and commits at the target time T on the host's clock. The actor batches their reports to the coordinators
- * into one message per operation and millisecond. A `AgentModel` models what each agent does and how long it takes.
+ * The `mesh-agents` actor, which plays the agents of one host in a simulated mesh. An `AgentModel` decides what each agent does
+ * and how long that takes.
  *
- * The table `home` stores which agents this host has. Operations in progress are not stored.
+ * A *coordinator* is the host that directs a region of the mesh. It sends the agents an instruction (`order`) to prepare for an
+ * operation. An agent prepares at once, waits, and commits at the target time T on the host's clock. The actor batches the
+ * agents' reports into one message per operation and millisecond.
  *
  *   prepare ─▶ work ─▶ ready ┄┄ waiting ┄┄▶ T: committed          ready after T: commits then, too late to count
+ *
+ * Each invited agent owns a *slot* in the operation. If that agent is slow or down, a *standby* agent can fill the slot. Messages
+ * list agents as `runs`: pairs of a first agent number and a count.
+ *
+ * The table `home` stores which agents this host has. Operations in progress are not stored.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { base64, type Millis } from '../../../core/kernel/index.ts';
@@ -24,7 +30,10 @@ const OPERATIONS_MAX = 256;
 /** How long an operation is kept after its commit window closes. Agents that are not ready by then are not reported. */
 const LINGER_MS = 5_000;
 
-/** The simulated timing and outcome of one agent's work on an instruction. Durations are in microseconds. */
+/**
+ * The simulated timing and outcome of one agent's work on an instruction, in microseconds: `forwardUs` for delivery, `waitUs` in
+ * its queue, and `serviceUs` for the work itself.
+ */
 export interface SimulatedWork {
   forwardUs: number;
   waitUs: number;
@@ -33,6 +42,7 @@ export interface SimulatedWork {
   backUs: number;
   /** The offset of its commit from T. */
   gateUs: number;
+  /** Why the agent cannot take part, or null. An agent with a conflict does not commit. */
   conflict: Omit<mesh.Conflict, 'agent'> | null;
   answer: string | null;
 }
@@ -43,7 +53,10 @@ export interface AgentModel {
   work(agent: number, order: mesh.Prepare, now: Millis, into: SimulatedWork): boolean;
   isAlive(agent: number, now: Millis): boolean;
   queueDepth(agent: number): number;
-  /** The first 32 bits of the agent's context hash, or 0 if it has no context. */
+  /**
+   * The first 32 bits of the agent's context hash, which identifies the broadcasts that it has received. It is 0 if the agent has
+   * received none.
+   */
   contextHash(agent: number): number;
   /** Restarts the agent with this context. Returns false if the restart failed. */
   restore(agent: number, context: number, now: Millis): boolean;
@@ -53,6 +66,7 @@ export interface AgentModel {
 
 export interface AgentActorOptions {
   readonly layout: MeshLayout;
+  /** This host's address. */
   readonly me: string;
   readonly crew: AgentModel;
 }
@@ -65,6 +79,7 @@ interface Participant {
   readonly owner: number;
   readonly readyAt: Millis;
   readonly work: SimulatedWork;
+  /** Whether the agent must not commit, because it died or was told to stand down. */
   isDown: boolean;
   /** True for a copy that only reports to a second coordinator. The agent does not repeat the work. */
   readonly isEcho: boolean;
@@ -72,10 +87,14 @@ interface Participant {
 
 interface ActiveOperation {
   readonly order: mesh.Prepare;
+  /**
+   * The participants, keyed by `owner * 2^20 + agent`. `echoes` has their copies for a second coordinator, under the same keys.
+   */
   readonly seats: Map<number, Participant>;
   readonly echoes: Map<number, Participant>;
   readonly ready: ReportQueue;
   readonly commits: ReportQueue;
+  /** The version of `target`. It increases each time the coordinator moves the target time. */
   epoch: number;
   target: Millis;
   hasCommitted: boolean;
@@ -96,9 +115,11 @@ export class AgentActor implements Actor {
   readonly #host: number;
   readonly #model: AgentModel;
   readonly #operations = new Map<string, ActiveOperation>();
+  /** Each coordinator's last heartbeat: when it was sent (`at`), and when it arrived here (`heard`). */
   readonly #beats: { at: Millis; heard: Millis }[];
   #agents: Uint32Array;
   #sequence = 0;
+  /** Each agent's queue depth and context hash as last reported. A heartbeat carries only the changes. */
   #reportedDepth: Uint16Array;
   #reportedContext: Uint32Array;
 
@@ -137,6 +158,8 @@ export class AgentActor implements Actor {
       case mesh.PrepareIntent.type:
         return this.#prepare(data as mesh.Prepare, source, now, out);
       case mesh.RetimeIntent.type:
+        // Changes an operation before T. `ABORT` cancels it, `SLIDE` moves T, and any other action makes the listed agents stand
+        // down.
         return this.#retime(data as mesh.Retime, now, out);
       case mesh.RecountIntent.type:
         return this.#recount(data as mesh.Recount, source, now, out);
@@ -158,6 +181,7 @@ export class AgentActor implements Actor {
 
   // ---- operations ---------------------------------------------------------------------------------------------------
 
+  /** Starts the work of each agent in the instruction, and queues its report for the time at which it will be ready. */
   #prepare(order: mesh.Prepare, coordinator: string, now: Millis, out: Effects): void {
     if (this.#beats.every(({ heard }) => now - heard > LEASE_MS)) return;
     let running = this.#operations.get(order.operation);
@@ -204,6 +228,7 @@ export class AgentActor implements Actor {
     this.#step(order.operation, now, out);
   }
 
+  /** Advances an operation: commits if T has come, sends the reports that are due, and sets the next timer. */
   #step(operation: string, now: Millis, out: Effects): void {
     const running = this.#operations.get(operation);
     if (running === undefined) return;
@@ -246,7 +271,8 @@ export class AgentActor implements Actor {
     out: Effects,
   ): void {
     const running = this.#operations.get(operation);
-    if (running === undefined || running.hasCommitted) return; // too late: a commit under the old epoch is not counted
+    // Too late; the coordinator does not count commits that carry an old `epoch`.
+    if (running === undefined || running.hasCommitted) return;
     if (action === 'ABORT') {
       this.#operations.delete(operation);
       return out.timer(operation, null);
@@ -262,7 +288,10 @@ export class AgentActor implements Actor {
     this.#step(operation, now, out);
   }
 
-  /** Resends the commit reports for the given slots, in case the first ones were lost. */
+  /**
+   * Resends the commit reports for the given slots (`owners`), in case the first reports were lost. Slots that have no live
+   * participant here are reported in `nothing`.
+   */
   #recount({ operation, owners }: mesh.Recount, source: string, now: Millis, out: Effects): void {
     const running = this.#operations.get(operation);
     if (running !== undefined && !running.hasCommitted) return;

@@ -1,7 +1,10 @@
 /**
- * The part of a mesh coordinator that scans the agents of its region once a second. It restarts agents that are down, replaces
- * lost cluster leads, and reports latency spikes, opened circuit breakers and cascading failures. Agents form clusters, clusters
- * form sectors, and a region is the set of sectors of one coordinator. "Impedance" is an agent's predicted latency.
+ * The part of a mesh coordinator that scans the agents of its *region*, the sectors that it manages, once a second. It restarts
+ * agents that are down and replaces lost cluster leads. It also reports incidents: latency spikes, opened circuit breakers, and
+ * failures that spread through a sector. An incident's `done` says what happened and what the mesh did about it.
+ *
+ * `region.registry` has each agent's state and impedance. A state below `OFFLINE` means that the agent is running.
+ * `region.recovery` tracks the lost agents, and a loss is *open* until the agent is back. `hosts.views` has each host's liveness.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Random } from '../../../core/kernel/index.ts';
@@ -16,10 +19,14 @@ import type { ConflictHandler } from './conflict-handler.ts';
 
 const SCAN_AGENTS = 8_192;
 const SPIKE_MS = 100; // smaller increases are normal on a busy machine
-/** Slow agents in one cluster that count as a spike. */
+/** A cluster has a spike if at least this many of its agents are slow. */
 const SPIKING_MIN = 5;
+/** More spiking clusters than this mean that the machine is busy. */
 const SPIKES_AT_ONCE = 10;
-/** Losing this many agents of a sector within a second is an incident; 1 % is routine. */
+/**
+ * It is an incident if a sector loses at least `GONE_MIN` agents and `GONE_SHARE` of its agents within one scan. Losing 1 % is
+ * routine.
+ */
 const GONE_MIN = 5;
 const GONE_SHARE = 0.05;
 
@@ -28,7 +35,7 @@ export class AgentRecovery {
   readonly #hosts: HostLiveness;
   readonly #restores: Restores;
   readonly #conflicts: ConflictHandler;
-  /** Counts from the last complete scan. */
+  /** From the last complete scan: the agents with more than twice their usual impedance, and those with unpredictable latency. */
   anomalies = 0;
   unstable = 0;
   /** Breakers that opened since the last scan. */
@@ -48,6 +55,10 @@ export class AgentRecovery {
     this.#opened.push(...where);
   }
 
+  /**
+   * Scans one batch of agents, and sets the timer `look` for the next. After the last batch, it reports the incidents, replaces
+   * leads and requests the restarts that are due.
+   */
   scan(now: number, random: Random, out: Effects): void {
     const { recovery, places } = this.#region;
     if (!this.#scanBatch(now)) return out.timer('look', now + 1);
@@ -117,18 +128,22 @@ export class AgentRecovery {
         const cluster = clusterOf[agent]!;
         const { heardAt, endedAt } = this.#hosts.views[this.#region.places.hostOf(cluster)]!;
         const isTalking = now - heardAt < 2 * BEAT_MS;
-        // An agent that was down before this coordinator started counts as lost only once its host reports it.
+        // An agent that has never reported to this coordinator counts as lost only if its host is sending heartbeats and the
+        // agent has had time to start.
         if (!this.#region.hasReported(agent) && (!isTalking || this.#region.isNew(agent, now))) continue;
         const sector = sectorOf[cluster]!;
         recovery.markLost(agent, sector, now);
-        // Agents of a crashed or silent host are covered by the host's incident.
+        // Do not count the agents of a silent or recently crashed host, because the host's own incident covers them.
         if (isTalking && now - endedAt > LOST_MS) progress.gone.set(sector, (progress.gone.get(sector) ?? 0) + 1);
       }
     }
     return until === this.#region.agents.length;
   }
 
-  /** Reports each spike once. Many clusters at the same time indicate a busy machine, not faulty clusters. */
+  /**
+   * Reports each cluster's spike once. `slow` counts the slow agents by cluster. If many clusters spike together, it reports one
+   * incident for the busy machine instead.
+   */
   #reportSpikes(slow: ReadonlyMap<number, number>, now: number, out: Effects): void {
     const isCalm = (cluster: number): boolean => !this.#hosts.isBusy(this.#region.places.hostOf(cluster), now);
     const spiking = [...slow].filter(([, count]) => count >= SPIKING_MIN);
@@ -150,9 +165,12 @@ export class AgentRecovery {
           );
   }
 
-  /** Reports opened breakers as one incident, since they usually share a cause. A sector's breaker covers its clusters. */
+  /**
+   * Reports all opened breakers as one incident, since they usually share a cause. A cluster is left out if its sector's breaker
+   * opened too.
+   */
   #reportBreakers(now: number, out: Effects): void {
-    const opened = [...new Set(this.#opened.splice(0))]; // one may open twice between scans
+    const opened = [...new Set(this.#opened.splice(0))]; // a breaker may open twice between scans
     const { sectorOf } = this.#region.places.topology;
     const isOwn = (where: string): boolean =>
       where.startsWith('sector') || !opened.includes(`sector/${sectorOf[Number(where.slice('cluster/'.length))]}`);
@@ -171,13 +189,18 @@ export class AgentRecovery {
     return clusters.reduce((sum, cluster) => sum + topology.members(cluster).length, 0);
   }
 
+  /**
+   * Handles a host's reply to a restart request. A request with `reload` also resets running agents to a given `context`, the
+   * hash of the broadcasts that an agent has received.
+   */
   restored(data: mesh.Restored, { now, random }: Context, out: Effects): void {
     const request = this.#restores.take(data.id);
     if (request === undefined) return;
     for (const agent of data.failed) this.#region.recovery.failed(agent, now, random);
     for (const [i, agent] of data.agents.entries()) {
       const context = data.context[i] ?? 0;
-      // Context 0 means a fresh agent, which will be caught up.
+      // A reloaded agent must have the requested context. Context 0 is also fine: it means a fresh agent, to which the broadcasts
+      // will be replayed.
       if (request.reload === true && request.context !== 0 && context !== 0 && context !== request.context) {
         this.#region.recovery.failed(agent, now, random); // it loaded the wrong context
         continue;
@@ -185,11 +208,12 @@ export class AgentRecovery {
       this.#region.registry.context[agent] = context;
       this.#conflicts.stopWatching(agent);
       this.#region.release(agent, out);
-      // A restart without a reload resolves no conflict.
+      // Only a reload resolves the conflicts for which the agent was quarantined.
       if (request.reload === true) this.#conflicts.reloaded(agent, context, now, out);
     }
   }
 
+  /** Replaces each cluster lead and each sector's coordinating agent that is down. The value -1 means that there is none. */
   #replaceLeads(out: Effects): void {
     const { topology } = this.#region.places;
     const isUp = (agent: number): boolean => this.#region.registry.state[agent]! < OFFLINE;

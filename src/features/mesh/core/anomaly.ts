@@ -32,9 +32,9 @@ export function isUnstable({ observations, residual }: Registry, agent: number):
 }
 
 /**
- * Checks a cluster's residuals from one round before the estimator learns from them. Returns `moved` if its agents shifted
- * together, in which case the round must be ignored. Returns `frozen`, and freezes the estimates, if they shifted the same way in
- * the previous round too. One shift is not enough, because a CPU stall of 100 ms also causes one.
+ * Checks one round of a cluster's latency measurements, before the `Estimator` learns from them. Returns `moved` if the cluster's
+ * agents shifted together, in which case the round must be ignored. If they also shifted the same way in the previous round, it
+ * freezes the estimates and returns `frozen`. One shift is not enough for that, because a CPU stall of 100 ms also causes one.
  */
 export function freezeIfCoordinated(
   estimator: Estimator,

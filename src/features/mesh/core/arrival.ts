@@ -2,13 +2,17 @@
  * Plans when to send an operation to each invited agent of a mesh, so that all are ready at the target time T. It chooses T, the
  * send times and the standbys, and returns a plan that the caller carries out.
  *
- * An agent prepares as soon as it receives the operation and commits at T on its own clock. Its lead (the predicted time from
- * send to ready) therefore only has to be long enough, not exact. Each invited agent has a slot in the plan, and counts towards
- * the total even if it cannot make T. Per-class arrays follow the order of `CLASSES`.
+ * An agent prepares as soon as it receives the operation, and commits at T on its own clock. In this file, an agent's *lead* is
+ * its lead time: the predicted time from sending until it is ready. It only has to be long enough, not exact. Each invited agent
+ * has a *slot* in the plan, and counts towards the total even if it cannot make T. A *standby* is another agent that can fill the
+ * slot, and *hedging* means instructing the standby when the invited agent is not ready in time.
  *
  *   now ──── send ──── lead ────▶ prepared ┄┄ parked ┄┄▶ T commit          sent in time
  *   now ──── send ── lead ──✗  hedge ── standby's lead ──▶ T commit      its standby commits instead
  *   now ─ send ─────────────── lead ─────────────── T ──▶ own T        late join: sent at once, not ready at T
+ *
+ * Agents belong to latency classes, such as edge or GPU, and per-class arrays follow the order of `CLASSES`. An agent whose
+ * `state` is below `OFFLINE` is running.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { type Need, type NoMatch, QuantileSketch } from '../../../core/structures/index.ts';
@@ -16,8 +20,11 @@ import { CLASSES, HUMAN } from './classes.ts';
 import type { Estimator } from './estimator.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
-const SKETCH_ERROR = 1.032; // the relative error of a lead sketch; rounding up by it excludes no agent
-/** The furthest T that can be planned. Current leads do not predict a later one, and 10 minutes of buckets take 2.4 MB. */
+const SKETCH_ERROR = 1.032; // the relative error of `leadSketch`; multiplying by it ensures that rounding excludes no agent
+/**
+ * The furthest T that can be planned. Current lead times do not predict further ahead, and `sortSlotsByTime` needs 2.4 MB for 10
+ * minutes.
+ */
 export const HORIZON_MS = 600_000;
 /** Slack before a standby must start, so that the first agent's PREPARED report can arrive. */
 const PREPARED_GRACE_MS = 20;
@@ -25,7 +32,7 @@ const PREPARED_GRACE_MS = 20;
 /** A commit window at least this wide means that the caller waits for the work to finish rather than for an exact instant. */
 export const WIDE_WINDOW_MS = 10_000;
 
-/** The most slots that one agent is a standby for. A third would queue behind two others. */
+/** The most slots for which one agent is the standby. A third slot would have to wait behind the other two. */
 const STANDBY_FOR_MAX = 2;
 
 /**
@@ -49,7 +56,10 @@ export const HOLD_COST: readonly number[] = [1, 1, 1, 2, 1, 1];
 
 export interface ArrivalRequest {
   readonly now: number;
-  /** T in milliseconds on the host's clock, or a share of the agents, in which case T is the earliest time that they can meet. */
+  /**
+   * Either T itself, in milliseconds on the host's clock, or a share of the agents. With a share, T is the earliest time at which
+   * that share can be ready.
+   */
   readonly target: number | { readonly share: number };
   /** Half the width of the window around T in which a commit counts, in milliseconds. */
   readonly windowMs: number;
@@ -57,14 +67,15 @@ export interface ArrivalRequest {
   readonly units: readonly number[];
   readonly tau: readonly number[];
   /**
-   * Agent numbers. The default is every agent except people, who are consulted before T is set and cannot meet millisecond
-   * deadlines.
+   * The numbers of the agents to invite. The default is every agent except people, who are consulted before T is set and cannot
+   * meet millisecond deadlines.
    */
   readonly invited?: Uint32Array;
+  /** If `invited` is not given, invites only the agents with these capabilities. */
   readonly needs?: readonly Need[];
   readonly policy?: readonly HoldPolicy[];
   readonly hedge?: boolean;
-  /** The time that a message takes from the root of the mesh to the clusters' lead agents. */
+  /** The time that a message takes from the root of the mesh down to the clusters. */
   readonly treeMs?: number;
 }
 
@@ -105,7 +116,7 @@ export function leadSketch(): QuantileSketch {
   return new QuantileSketch(4, 20);
 }
 
-/** Builds the sketch that a cluster reports upward: the leads of its running agents as of the last refresh. */
+/** Builds the sketch that a cluster reports to its sector: the lead times of its running agents, as last estimated. */
 export function clusterSketch({ topology, state, impedanceMs }: Registry, cluster: number): QuantileSketch {
   const sketch = leadSketch();
   for (const agent of topology.members(cluster))
@@ -151,8 +162,9 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   estimator.leadsInto(leadMs, invited, now, units, tau);
   if (!invited.some((agent) => state[agent]! < OFFLINE)) return { ok: false, reason: 'nobody-healthy' };
 
-  // A slot with a standby is sent early enough that the standby can still be ready if the first agent does not respond. `chainMs`
-  // is the time for both in sequence.
+  // A slot with a standby is sent early enough that the standby can still be ready if the invited agent does not respond.
+  // `chainMs` is the total time for that: the invited agent's lead, the return trip of its report (`reverseMs`), and the
+  // standby's lead.
   const standby = new Int32Array(hedge ? slots : 0).fill(-1);
   const hedgeInMs = new Float32Array(hedge ? slots : 0).fill(Infinity);
   const standbyMs = new Float32Array(hedge ? slots : 0);
@@ -170,6 +182,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     }
   }
 
+  // Choose T.
   let at: number;
   if (typeof target === 'number') at = target;
   else {
@@ -180,6 +193,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     if (at - now > HORIZON_MS) return { ok: false, reason: 'target-too-far', horizonMs: HORIZON_MS };
   }
 
+  // Decide each slot's fate and send time.
   const fate = new Uint8Array(slots);
   const sendInMs = new Float32Array(slots);
   const counts = new Int32Array(4);
@@ -222,8 +236,8 @@ export function ownTarget(plan: ArrivalPlan, slot: number): number {
 }
 
 /**
- * Picks which one commits when an agent and its standby are both prepared. A hash gives the same answer on every host and spreads
- * the load evenly.
+ * Picks whether the invited agent or its standby commits, when both are prepared. A hash gives the same answer on every host and
+ * spreads the load evenly.
  */
 export function hedgeWinner(operation: string, slot: number, agent: number, standby: number): number {
   let hash = slot ^ 0x9e3779b9;
@@ -231,7 +245,10 @@ export function hedgeWinner(operation: string, slot: number, agent: number, stan
   return ((hash ^ (hash >>> 15)) & 1) === 0 ? agent : standby;
 }
 
-/** A standby runs only when the first agent is late, so the chance that both are late is small even with a lower quantile. */
+/**
+ * Returns the latency quantile for a standby's lead. A standby runs only when the invited agent is late, so the chance that both
+ * are late is small even with a lower quantile.
+ */
 function hedgeTau(tau: number): number {
   return Math.min(tau, 0.95);
 }
@@ -260,7 +277,10 @@ function marksFor(agents: number): Uint8Array {
   return marks;
 }
 
-/** Assigns standbys. A healthy agent covers one slot, or two if no other is free, so that many late slots do not overload it. */
+/**
+ * Fills `standby` for each slot. A healthy agent covers one slot, or two if no other agent is free, so that many late slots
+ * cannot overload it.
+ */
 function assignStandbys(standby: Int32Array, invited: Uint32Array, { registry }: Estimator): void {
   const { state, topology } = registry;
   const taken = marksFor(registry.size); // the number of slots that each agent covers

@@ -1,6 +1,7 @@
 /**
- * Availability statistics of a mesh, for reports. `Availability` counts each day's uptime and the part of it with at least 95 %
- * of the agents. `Outages` records how long sectors and clusters of agents were down. Stores the tables `day` and `outage`.
+ * Availability statistics of a mesh, for reports. `Availability` counts each day's uptime (`up_ms`), and the part of it at *full
+ * service*, with at least 95 % of the agents running (`full_ms`). `Outages` records how long sectors and clusters were down. They
+ * store their data in the tables `day` and `outage`.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -10,7 +11,7 @@ const DAYS_KEPT = 31;
 const OUTAGES_KEPT = 256;
 /** How often the day's counts are stored while nothing changes. A crash loses at most this much. */
 const STORE_EVERY_MS = 60_000;
-/** Time spent below full service in this period after the start is not counted. */
+/** A starting mesh gets this long to reach full service before its time is counted. */
 const STARTING_MS = 10_000;
 export const SERVING_PERMILLE = 950;
 
@@ -98,6 +99,7 @@ export class Outages {
     this.#ended.push(value as unknown as Outage);
   }
 
+  /** The outages that have ended, oldest first. */
   get over(): readonly Outage[] {
     return this.#ended;
   }

@@ -18,7 +18,10 @@ const TIMING = {
   probeMs: 60_000,
   consecutiveMax: null,
 } as const;
-/** The rates correspond to more than 5 failures in a cluster of 30, and more than 50 in a sector of 300. */
+/**
+ * `failurePermilleMax` is the failure rate, in thousandths, that opens a breaker once it has seen `volumeMin` outcomes. The rates
+ * correspond to more than 5 failures in a cluster of 30, and more than 50 in a sector of 300.
+ */
 export const CLUSTER: BreakerRules = { ...TIMING, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
 export const SECTOR: BreakerRules = { ...TIMING, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
 
@@ -29,7 +32,7 @@ export function isMeshOpen(openSectors: number, sectors: number): boolean {
 
 export class Breakers {
   readonly #topology: Topology;
-  /** Created at the first failure, because most of up to 34,000 clusters never need one. */
+  /** A breaker is created at its first failure, because there are up to 34,000 clusters and most never need one. */
   readonly #clusters = new Map<number, CircuitBreaker>();
   readonly #sectors = new Map<number, CircuitBreaker>();
 

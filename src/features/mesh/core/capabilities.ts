@@ -1,6 +1,7 @@
 /**
- * Tracks which capabilities each agent of a mesh offers, for the coordinator's routing. An agent has those of its class (such as
- * edge or GPU), minus the exceptions stored in the tables `lacks` (by agent) and `excluded` (by class).
+ * Tracks which capabilities each agent of a mesh offers, for the coordinator's routing. An agent has the capabilities (`skills`)
+ * of its class, such as edge or GPU, minus the exceptions that are stored in the tables `lacks` (by agent) and `excluded` (by
+ * class).
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -10,7 +11,7 @@ import type { Region } from './region.ts';
 export class Capabilities {
   readonly #region: Region;
   readonly #lacks = new Map<number, readonly string[]>();
-  /** By class index. */
+  /** The capabilities that an operator has excluded, by the index of the class in `CLASSES`. */
   readonly #excluded = new Map<number, readonly string[]>();
 
   constructor(region: Region) {

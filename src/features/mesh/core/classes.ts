@@ -21,7 +21,7 @@ export const PRIOR_FORWARD_MS: readonly number[] = [10, 75, 150, 250, 200, 2_000
 export const PRIOR_SERVICE_MS: readonly number[] = [15, 75, 300, 150, 225, 600_000];
 /** The service time that each payload unit adds, as a share of the time for an empty payload. See `payloadUnits` for the units. */
 export const PRIOR_UNIT_SHARE: readonly number[] = [0.5, 0.5, 0.5, 0.001, 0.5, 0.5];
-/** Fixed service times by class: the baseline of the arrival benchmark. */
+/** Fixed service times by class. The arrival benchmark uses them as a naive baseline for the learned estimates. */
 export const BASELINE_SERVICE_MS: readonly number[] = [10, 50, 200, 100, 150, 60_000];
 
 /** Returns the payload size for each class: prompt tokens for class D, and the abstract `weight` for all others. */
@@ -38,7 +38,7 @@ export function payloadUnits({
 /** The highest impedance of classes A to E, in ms. */
 const IMPEDANCE_MS_MAX: readonly number[] = [20, 150, 300, 500, 10_000];
 
-/** The class of a member whose delay plus processing time has been measured. */
+/** Returns the class for an agent whose impedance has been measured. */
 export function classifyImpedance(impedanceMs: number): ImpedanceClass {
   return CLASSES[IMPEDANCE_MS_MAX.findIndex((most) => impedanceMs <= most)] ?? 'F';
 }
