@@ -1,14 +1,23 @@
 /**
- * Drives mesh operations from request to result. An operation has one or more phases, and in each the agents commit at a target
- * time T. For each phase the conductor chooses T, instructs the regional coordinators, adds up the counts that they report
- * (tallies), and decides before T to go ahead (GO), postpone T (SLIDE) or ABORT. It talks only to coordinators, so its cost does
- * not depend on the number of agents.
- *
- * The root actor (the orchestrator) conducts the whole mesh. While the root is unreachable, a coordinator conducts its own
- * sectors. The table `run` holds each operation in progress; one that a restart interrupted is reported as ABORTED. `treeMs` is
- * the time that a message takes down the coordination tree, and a "lead" is the time that an agent needs to be ready.
+ * Drives mesh operations from request to result. An operation has one or more phases, and in each phase the agents commit at a
+ * target time T. For each phase the conductor chooses T and instructs the coordinators, each of which manages one region (a set
+ * of sectors). It adds up the counts that they report (tallies), and decides before T to go ahead (GO), postpone T (SLIDE) or
+ * ABORT. It talks only to coordinators, so its cost does not depend on the number of agents.
  *
  *   begin ─▶ admit ─▶ choose T ─▶ instruct ─▶ fail over ─▶ GO · SLIDE · ABORT ─▶ T ─▶ last commits ─▶ next phase
+ *
+ * An operation that calls the user's module can have a `timing`, and then follows the tallies instead of a predicted T:
+ *   `at-once`       Agents commit as soon as their call returns.
+ *   `decided`       Two phases: agents prepare, and commit at the caller's T only if the conductor sends COMMIT.
+ *   `decided-open`  Like `decided`, but the conductor chooses T once the agents are prepared.
+ *
+ * A tally counts agents that are `ready` (prepared), in `transit` (instructed, no reply yet), in `conflict` (they rejected the
+ * operation), `late` (cannot be ready by T) or `abstained` (down, frozen or behind an open circuit breaker). A "lead" is the time
+ * that an agent needs to be ready, and `treeMs` is the time that a message takes from the root to the agents' hosts. The mesh's
+ * "mode" is its level of degradation (`modes.ts`). Agents have latency classes A to F, of which F is people.
+ *
+ * The root actor (the orchestrator) conducts the whole mesh. While the root is unreachable, a coordinator conducts its own
+ * sectors. The table `run` holds each operation in progress; an operation that a restart interrupted is reported as ABORTED.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -24,7 +33,8 @@ import { decisionMs, isTwoPhase, REPORT_MS, sumOfOutcomes } from './two-phase.ts
 /** The most operations in progress at once. Further ones are queued. */
 export const RUNS_MAX = 64;
 /**
- * The separate limit for single-agent tasks, which may take minutes but delay no other agent. Each costs a coordinator 150 KB.
+ * The separate limit for single-agent tasks, which may take minutes but delay no other agent. Each task costs a coordinator 150
+ * KB.
  */
 const TASKS_MAX = 256;
 const WAITING_MAX = 256;
@@ -32,30 +42,37 @@ const WAITING_MAX = 256;
 const SLIDES_MAX = 1;
 /** The default cost of one late agent, relative to the cost of one that is ready early and waits. */
 const LATE_COST = 32;
-/** Milliseconds by which the decision precedes T in addition to `treeMs`: enough for one tally and one turn of a host. */
+/** The decision about T is made `treeMs` plus this many milliseconds before T: enough for one tally and one turn of a host. */
 const DECIDE_EARLY = 15;
 const ANSWERS_MAX = 32;
 /** The most extra time that is granted because the conductor's own timer fired late. */
 const LATENESS_MS_MAX = 2_000;
-/** The least upper limit for an automatic T. The phases of a wave have timeouts of 1 or 2 s, which a busy machine cannot meet. */
+/**
+ * Without a deadline from the caller, T may be at least this far ahead, even if the phase's timeout is shorter. The phases of the
+ * `wave` strategy have timeouts of 1 or 2 s, which a busy machine cannot meet.
+ */
 const LEVEL_MS_MAX = 5_000;
 /** The factor by which `#lateMs` decays at each timer. */
 const LATENESS_DECAY = 0.8;
-/** A coordinator's time to plan and instruct each agent beyond the first `PLANNED_AT_ONCE`. It is added to T. */
+/**
+ * Milliseconds that a coordinator needs to plan and instruct each agent beyond the first `PLANNED_AT_ONCE`. T allows for this.
+ */
 const PLANNING_MS = 0.003;
 const PLANNED_AT_ONCE = 10_000;
 /** The longest wait for a coordinator's first tally when T is far away. */
 const FIRST_TALLY_MS_MAX = 500;
-/** With a given T, the decision to commit is made at most this long before its deadline. */
+/** Unless the conductor chooses T, a two-phase operation is committed at most this long before the deadline for its decision. */
 const DECIDE_WITHIN_MS = 1_000;
-/** With an automatic T, the minimum time to wait for the slowest prepares once the quorum is reached. */
+/** With `decided-open`, the minimum time to wait for the slowest agents to prepare once the quorum is reached. */
 const PREPARE_GRACE_MS = 1_000;
 const DECISION_SLACK_MS_MAX = 2_000;
 
 interface PhaseRule {
   readonly name: string;
   readonly where: mesh.Where;
+  /** The capabilities that an invited agent must have. */
   readonly needs: mesh.Begin['needs'];
+  /** The share of the invited agents that must commit, in thousandths. The caller's `quorum` replaces it if given. */
   readonly minimum: number;
   readonly quorum: mesh.Begin['quorum'];
   /** How far from T a commit may be and still count. */
@@ -68,6 +85,7 @@ interface Strategy {
   readonly phases: readonly PhaseRule[];
   /** By phase: the operation's status if that phase fails, or null to record the failure and continue. */
   readonly failsAs: readonly ('FAILED_AT_SECTOR' | 'PARTIAL' | null)[];
+  /** The operation's status if no phase ends it with a failure. */
   readonly endsAs: 'SUCCESS' | 'COMPLETE';
 }
 
@@ -79,27 +97,32 @@ interface PhaseState {
   readonly order: mesh.Instruct;
   /** The latest tallies, keyed by `<region>/<reporting coordinator>`. The two differ after a failover. */
   readonly tallies: Map<string, mesh.Tally>;
-  /** The instruction for each region whose tally is expected. */
+  /** By region: the instruction that was sent for it. A tally is expected for each of these regions. */
   readonly asked: Map<number, mesh.Instruct>;
+  /** Increases each time that T (`target`) is postponed. */
   epoch: number;
   target: Millis;
-  /** When T last changed. A tally for the old T is expected until one round trip has passed. */
+  /** When a decision, such as a new T, was last sent. Tallies for the old T are expected until one round trip has passed. */
   turnedAt: Millis;
   slides: number;
   /**
    * `hear` waits for the first tallies, `decide` for the decision time and `gather` for the commits. Operations with a `timing`
-   * follow the tallies instead of a prediction, and use `vote` (prepares) and `await` (commits).
+   * use `vote`, which waits for agents to prepare, and `await`, which waits for their commits.
    */
   stage: 'hear' | 'decide' | 'gather' | 'vote' | 'await';
   /** The time for which the timer is set. */
   wakes: Millis;
-  /** When the final tallies are evaluated. `isExcused` is set once the single extension for a late timer has been used. */
+  /** When the current stage ends and its tallies are evaluated. */
   due: Millis;
+  /** Whether `due` has been extended because the timer fired late. That happens at most once. */
   isExcused: boolean;
+  /** The number of commits that was predicted at the last decision. */
   forecast: number;
+  /** Why the phase was aborted, or '' if it was not. */
   aborted: string;
 }
 
+/** An operation in progress. `begin` is the request, and `asker` is the address that gets the result ('' for none). */
 interface Run {
   readonly begin: mesh.Begin;
   readonly asker: string;
@@ -110,16 +133,18 @@ interface Run {
   /** Advice for the user on each phase that failed. */
   readonly advice: string[];
   current: PhaseState | null;
-  /** In a pipeline, the previous stage's answer. */
+  /** In the `pipeline` strategy, where each phase is a stage that one agent works on: the previous stage's answer. */
   carried: string | null;
 }
 
 /** What the conductor needs to know about the mesh. The actor that owns the conductor provides it. */
 export interface ConductorView {
   readonly places: MeshPlacement;
-  /** The owner's coordinator number, or -1 if it is not a coordinator. Messages to itself are never lost. */
+  /**
+   * The coordinator number of the actor that owns the conductor, or -1 if it has none. Messages to that number are never lost.
+   */
   readonly own: number;
-  /** The coordinators that it conducts. Only those in `alive` are instructed. */
+  /** The numbers of the coordinators under this conductor. Only those in `alive` are instructed. */
   regions(now: Millis): { readonly alive: readonly number[]; readonly silent: readonly number[] };
   mode(): Mode;
   isFrozen(target: string): boolean;
@@ -132,7 +157,10 @@ export interface ConductorView {
   best(capability: string): number;
   /** The coordinator's clock minus the local one. */
   offsetMs(region: number, now: Millis): number;
-  /** Returns a pipeline stage's full answer if tallies carry only placeholders, or null if it is too large to pass on. */
+  /**
+   * Returns the full answer of a pipeline stage, or null if it is too large to pass on. It is set for agents that run a module,
+   * because tallies carry only a shortened form of a long answer.
+   */
   readonly stageAnswer?: ((phase: string) => string | null) | undefined;
 }
 
@@ -140,6 +168,7 @@ export class Conductor {
   readonly #view: ConductorView;
   readonly #runs = new Map<string, Run>();
   readonly #waiting: { readonly begin: mesh.Begin; readonly asker: string; readonly until: Millis }[] = [];
+  /** When the last operation that addressed more than half of the agents finished. */
   lastCascadeAt: Millis | null = null;
   /** A decaying maximum of how late timers fired. It is added to the next T, to allow for a busy machine. */
   #lateMs = 0;
@@ -164,6 +193,7 @@ export class Conductor {
     }));
   }
 
+  /** Loads a record of the table `run`. Its operation was interrupted by a restart, and an immediate timer reports that. */
   load(value: Json, now: Millis, out: Effects): void {
     const { operation } = value as { operation: string; asker: string };
     this.#interrupted.set(operation, value as { operation: string; asker: string });
@@ -241,6 +271,7 @@ export class Conductor {
     this.#refuse(expired.begin, expired.asker, why, out);
   }
 
+  /** Records a coordinator's tally, with its times converted to the local clock, and ends the phase if it is complete. */
   tally(tally: mesh.Tally, now: Millis, out: Effects): void {
     const run = this.#runs.get(parseOperationId(tally.operation));
     const current = run?.current;
@@ -260,7 +291,8 @@ export class Conductor {
     if (run.begin.timing !== undefined) return this.#advanceTimed(run, current, now, out);
     const sum = sumTallies(current);
     const { invited, abstained } = sum;
-    // End the phase early if every agent is accounted for. Before T, that is only the case if all have abstained.
+    // End the phase early if every agent is accounted for. `outside` counts commits that missed the window around T. Before the
+    // `gather` stage, the phase is complete only if all agents have abstained.
     const isComplete =
       current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
     if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region)))
@@ -281,7 +313,7 @@ export class Conductor {
     const run = this.#runs.get(id);
     if (run?.current === null || run === undefined) return;
     const { current } = run;
-    // An integer, because T is stored.
+    // Rounded down, because `#lateMs` is added to T, which is stored as an integer.
     this.#lateMs = Math.max(Math.min(now - current.wakes, LATENESS_MS_MAX), Math.floor(LATENESS_DECAY * this.#lateMs));
     switch (current.stage) {
       case 'vote':
@@ -292,14 +324,15 @@ export class Conductor {
       case 'decide':
         return this.#decide(run, current, now, out);
       case 'gather': {
-        // A coordinator with missing reports asks its hosts again and extends `heard_at`, so wait until then.
+        // `heardAt` is when the last commit report should arrive. A coordinator moves it back when it asks its hosts again for
+        // missing reports, so wait until then.
         const heardAt = sumTallies(current).heardAt + 2 * this.#view.places.treeMs;
         if (heardAt > current.due && now < heardAt) {
           current.due = heardAt;
           return this.#wake(run, current, heardAt, out);
         }
         if (finalQuorum(current).decision === 'PROCEED') return this.#endPhase(run, current, now, out);
-        // Prepared agents do commit, but a busy machine reports it late. Wait for those reports until the phase times out.
+        // `unheard` agents are prepared and do commit, but a busy machine reports that late. Wait until the phase times out.
         const until = current.began + current.rule.timeoutMs;
         if (sumTallies(current).unheard > 0 && now < until)
           return this.#wake(run, current, Math.min(until, now + 2 * this.#view.places.treeMs), out);
@@ -361,6 +394,7 @@ export class Conductor {
 
   // ---- one phase ----------------------------------------------------------------------------------------------------
 
+  /** Starts the operation's next phase: chooses T, instructs the coordinators and sets the first timer. */
   #startPhase(run: Run, now: Millis, out: Effects): void {
     const { begin, strategy, phases, carried } = run;
     const rule = strategy.phases[phases.length]!;
@@ -387,6 +421,7 @@ export class Conductor {
       epoch: 0,
       target,
       window_ms: windowMs,
+      // The probability, in thousandths, with which each agent should be ready in time.
       tau: Math.round(1_000 * criticalTau(begin.late_cost ?? LATE_COST, 1)),
       weight,
       tokens,
@@ -438,8 +473,8 @@ export class Conductor {
   }
 
   /**
-   * Maps each coordinator to instruct to its share of the sample, or to null if there is no sample. A sample of one goes to the
-   * coordinator with the best agent, and larger ones are spread evenly.
+   * Returns the coordinators to instruct, each with the number of agents that it must sample, or null if the operation uses no
+   * sample. A sample of one agent goes to the coordinator with the best agent, and larger samples are spread evenly.
    */
   #sampleSizes({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
     const { sample } = where;
@@ -479,8 +514,8 @@ export class Conductor {
   }
 
   /**
-   * Returns the earliest T that the required share of agents can meet, including the time to decide. A share above 99 % also
-   * needs time for standbys.
+   * Returns the earliest T that the required share of agents can meet, including the time to decide, and normally at most
+   * `maxDelayMs` ahead. A share above 99 % also needs time for standbys, the agents that fill in for those that do not reply.
    */
   #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, most: Millis): Millis {
     const { where } = rule;
@@ -513,7 +548,8 @@ export class Conductor {
    */
   #checkFirstTallies(run: Run, current: PhaseState, now: Millis, out: Effects): void {
     const silent = [...current.asked].filter(([region]) => !hasTally(current, region));
-    // If all are silent, or the part cannot be handed over, the instruction may have been lost. Resending it is idempotent.
+    // Handing over is impossible if every coordinator is silent or the operation uses a sample. Resend the instruction instead,
+    // since it may have been lost. A duplicate is harmless.
     if (silent.length === current.asked.size || current.order.where.sample !== undefined)
       for (const [region, order] of silent) {
         if (region !== this.#view.own) this.#instruct([region], order, now, out);
@@ -529,6 +565,7 @@ export class Conductor {
     this.#wake(run, current, Math.max(now, this.#decideAt(current)), out);
   }
 
+  /** Asks the other live coordinators to take over the clusters of the `silent` regions for this phase. */
   #handOver(current: PhaseState, silent: readonly number[], now: Millis, out: Effects): void {
     const others = this.#view.regions(now).alive.filter((region) => !silent.includes(region));
     for (const region of silent) {
@@ -538,6 +575,7 @@ export class Conductor {
     }
   }
 
+  /** Decides shortly before T whether to go ahead, postpone T or abort. */
   #decide(run: Run, current: PhaseState, now: Millis, out: Effects): void {
     const sum = sumTallies(current);
     // Expect each pending agent to be ready with the probability `tau` that its lead was planned for.
@@ -558,7 +596,7 @@ export class Conductor {
       },
       quorumRule(current.rule, sum.invited),
     );
-    // Without a certain quorum or time to postpone, the ready agents go ahead and are counted. Only conflicts abort the phase.
+    // Only conflicts abort the phase. After an ABORT verdict for another reason, the ready agents commit and are counted.
     const { decision } = verdict;
     if (decision === 'ABORT' && verdict.quorum.decision === 'RESOLVE_CONFLICTS') {
       current.aborted = verdict.why;
@@ -591,14 +629,18 @@ export class Conductor {
         ? this.#endPhase(run, current, now, out)
         : this.#wake(run, current, current.due, out);
     }
+    // The rest handles `at-once`. `unfinished` counts the agents whose call may still return.
     const open = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
+    // Once the quorum has committed, the slower agents get only the grace period. A grace of 0 means to stop at once.
     if (isCounted && grace !== undefined && sum.committed >= needed)
       current.due = Math.min(current.due, grace === 0 ? now : now + Math.max(grace, now - current.began));
+    // A question (`observe`) without a grace period also stops as soon as its quorum is out of reach.
     const isHopeless = grace === 0 && verb === 'observe' && sum.committed + open < needed;
     if (now < current.due && !(isCounted && (open <= 0 || isHopeless))) return this.#wake(run, current, current.due, out);
     const quorum = finalQuorum(current);
+    // A mesh-wide broadcast (`sync`) is aborted if so many agents rejected it that the quorum is impossible.
     if (verb === 'sync' && quorum.decision !== 'PROCEED' && sum.conflict > sum.invited - needed) current.aborted = quorum.reason;
-    // The remaining answers to a question are not needed, so abort them. Other work continues until its deadline.
+    // Abort the unfinished calls of a question or of an aborted broadcast. Other work continues until its deadline.
     if (open > 0 && (verb === 'observe' || current.aborted !== '')) this.#broadcastDecision(current, 'ABORT', now, out);
     current.forecast = sum.committed;
     this.#endPhase(run, current, now, out);
@@ -611,6 +653,7 @@ export class Conductor {
     const isOpen = run.begin.timing === 'decided-open';
     const hasQuorum = ready >= needed;
     if (hasQuorum && isOpen) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
+    // With a quorum, decide at `commitDecisionAt`. Without one, abort now if it is out of reach, and otherwise wait until `due`.
     const early = isOpen ? (transit === 0 ? now : current.due) : current.due - DECIDE_WITHIN_MS;
     const decideAt = hasQuorum ? early : sum !== null && ready + transit < needed ? now : current.due;
     if (now < decideAt) return this.#wake(run, current, decideAt, out);
@@ -624,7 +667,10 @@ export class Conductor {
     this.#advanceTimed(run, current, now, out);
   }
 
-  /** The time from the decision to an automatic T. A wide window signals tolerance, so it also gives the decision more time. */
+  /**
+   * The time from the decision to T, if the conductor chooses T. A wide commit window shows that the caller tolerates delay, so
+   * the decision then gets more time to reach the hosts.
+   */
   #decisionLead({ windowMs }: PhaseRule): number {
     return decisionMs(this.#view.places.treeMs) + 2 * this.#lateMs + Math.min(windowMs, DECISION_SLACK_MS_MAX);
   }
@@ -643,13 +689,15 @@ export class Conductor {
     }
   }
 
+  /** Records the result of the current phase, then starts the next phase or finishes the operation. */
   #endPhase(run: Run, current: PhaseState, now: Millis, out: Effects): void {
     const { begin, strategy, phases } = run;
     const { whys, answers, unheard, outside, ...counted } = sumTallies(current);
     const { invited, ready, conflict, transit, late, abstained, committed, extra } = counted;
     const sum = { invited, ready, conflict, transit, late, abstained, committed, extra };
     const quorum = finalQuorum(current);
-    // A per-class phase without agents succeeds, because not every target has agents of every class.
+    // The `priority-first` strategy, which ends as COMPLETE, has one phase per class. Such a phase succeeds if it has no agents,
+    // because not every target has agents of every class.
     const isEmpty = invited === 0 && strategy.endsAs === 'COMPLETE';
     const status = isEmpty
       ? 'SUCCESS'
@@ -684,7 +732,7 @@ export class Conductor {
       if (run.carried === null) return this.#finish(run, 'PARTIAL', why, quorum, now, out);
     }
     if (status !== 'SUCCESS') {
-      // Prefer the causes that coordinators reported to advice inferred from the counts.
+      // Prefer the causes that coordinators reported (`whys`), unless more agents missed the window than abstained.
       const known = outside > abstained ? [] : whys;
       const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // only conflicts cause an abort
       const advice =
@@ -693,6 +741,7 @@ export class Conductor {
           : [...whys, current.aborted || outcomeText(outcomes, outside, current.order.window_ms)].join('; ');
       run.advice.push(strategy.phases.length === 1 ? advice : `${current.rule.name}: ${advice}`);
     }
+    // An aborted two-phase operation with a single phase has committed nothing, so it ends as ABORTED rather than PARTIAL.
     const isCleanAbort = outcomes !== null && status === 'ABORTED' && strategy.phases.length === 1;
     const failsAs = status === 'SUCCESS' ? null : isCleanAbort ? 'ABORTED' : strategy.failsAs[phases.length - 1]!;
     if (failsAs === null && phases.length < strategy.phases.length) {
@@ -744,7 +793,7 @@ export class Conductor {
         }))
         .toSorted((a, b) => b.count - a.count),
     };
-    // If this rejects a duplicate id, keep the records: they belong to the operation that is still running.
+    // If this result rejects a request with a duplicate id, leave the records alone: they belong to the pending operation.
     if (!this.#isPending(operation)) {
       out.put('run', operation, null);
       out.put('result', operation, data);
@@ -784,7 +833,7 @@ export function resolveStrategy(begin: Pick<mesh.Begin, 'strategy'> & Partial<me
     minimum: minimum ?? least,
     quorum: begin.quorum,
     windowMs: window ?? windowMs,
-    // Extended so that a wider window leaves the same time until T.
+    // The default timeout grows by as much as the caller widened the window, so that the time available before T stays the same.
     timeoutMs: timeout ?? timeoutMs + Math.max(0, (window ?? 0) - windowMs),
   });
   switch (begin.strategy) {
@@ -917,12 +966,13 @@ function hasTally({ tallies }: PhaseState, region: number): boolean {
   return false;
 }
 
+/** Adds up the latest tallies. After a failover, a region is counted by its own coordinator or by its substitutes, never both. */
 function sumTallies({ tallies }: PhaseState): TallySum {
   const sum = { invited: 0, ready: 0, conflict: 0, transit: 0, late: 0, abstained: 0, committed: 0, extra: 0 };
   let [readyAt, heardAt, unheard, outside] = [0, 0, 0, 0];
   const whys = new Set<string>();
   const answers: mesh.Tally['answers'] & {} = [];
-  /** By region: the totals of the coordinators that took over its clusters. */
+  /** By region: the totals of the substitutes, the other coordinators that took over its clusters. */
   const others = new Map<number, { invited: number; reached: number }>();
   const reachedBy = ({ ready, committed }: mesh.Tally): number => ready + committed;
   for (const tally of tallies.values()) {
@@ -936,6 +986,7 @@ function sumTallies({ tallies }: PhaseState): TallySum {
     const { invited, reached } = others.get(tally.coordinator) ?? { invited: 0, reached: 0 };
     const isOwn = own !== undefined && reachedBy(own) >= reached;
     if (isOwn !== (tally === own)) {
+      // This tally is not used. Agents that only the region's own coordinator invited still count, as in transit.
       const left = tally === own ? Math.max(0, own.invited - invited) : 0;
       sum.invited += left;
       sum.transit += left;
@@ -952,6 +1003,7 @@ function sumTallies({ tallies }: PhaseState): TallySum {
   return { ...sum, readyAt, heardAt, unheard, outside, whys: [...whys], answers };
 }
 
+/** Infers the main cause of a failed phase from its counts, and returns advice for the user. */
 function failureAdvice(
   decision: 'PROCEED' | 'WAIT' | 'RESOLVE_CONFLICTS' | 'RETRY',
   {

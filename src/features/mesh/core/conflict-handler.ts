@@ -1,7 +1,11 @@
 /**
- * The part of a mesh coordinator that handles conflicts. It detects agents whose context (a hash of the broadcasts that they
- * received) differs from their peers', and resolves or escalates each conflict according to its type. Stores the tables
- * `conflict` and `settled`.
+ * The part of a mesh coordinator that handles conflicts. A conflict is a mismatch between what an agent received and what it
+ * already knows. Agents report most conflicts. This file also detects agents whose context (a hash of the broadcasts that they
+ * received) differs from that of their cluster.
+ *
+ * Each conflict is resolved ("settled") or escalated to the root according to its type. `STRATEGY` has the name under which each
+ * type's resolution is logged. An agent can be quarantined, so that it gets no work, and reloaded with its peers' context
+ * (`Restores`). Conflicts are stored in the table `conflict`, and their resolutions in `settled`.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -15,10 +19,10 @@ import type { Capabilities } from './capabilities.ts';
 import type { Restores } from './restores.ts';
 import type { HostLiveness } from './host-liveness.ts';
 
-/** Grace period: a context that differs may still be loading. */
+/** How long a reported context is left alone before it is compared, because the agent may still be loading a broadcast. */
 const DIFFERS_MS = 10_000;
 
-/** The most common context among the running members of a cluster. */
+/** The most common context (`value`) among the running members of a cluster: `count` out of `of` members have it. */
 interface Majority {
   readonly value: number | null;
   readonly count: number;
@@ -30,6 +34,7 @@ export class ConflictHandler {
   readonly #hosts: HostLiveness;
   readonly #restores: Restores;
   readonly #capabilities: Capabilities;
+  /** By agent: when it reported a context that has not been compared with its peers' yet. */
   readonly #differsSince = new Map<number, number>();
   /** Conflicts past their deadline that were already handled. */
   readonly #overdue = new Set<string>();
@@ -41,7 +46,7 @@ export class ConflictHandler {
     this.#capabilities = capabilities;
   }
 
-  /** Records the context that an agent reported; it is compared with its peers' after a grace period. */
+  /** Records the context that an agent reported, to compare it with its peers' after a grace period. 0 means no context. */
   watchContext(agent: number, context: number, now: number): void {
     if (context === 0) return;
     this.#region.registry.context[agent] = context;
@@ -63,6 +68,7 @@ export class ConflictHandler {
       if (conflict.agent < this.#region.registry.size) this.#record(conflict, operation, now, out);
   }
 
+  /** Stores a conflict and takes the first action for its type. A critical conflict (priority 4) is escalated at once. */
   #record(conflict: mesh.Conflict, operation: string, now: number, out: Effects): void {
     const record = this.#region.conflicts.add(conflict, operation, now, this.#region.nextId() % 1_000_000);
     out.put('conflict', record.id, record as unknown as Json);
@@ -92,17 +98,19 @@ export class ConflictHandler {
         this.#region.quarantine(record.agent, 'context does not match its hash', now, out);
         return this.#restores.request([record.agent], true, now, out);
       case 'TEMPORAL_PARADOX': {
-        // The clock estimate may be the faulty part: the next exchange rebuilds it.
+        // The agent's timestamps are inconsistent, perhaps because the estimate of its host's clock offset is wrong. Discard the
+        // estimate, so that the next heartbeat exchange rebuilds it.
         const host = this.#region.places.hostOf(this.#region.places.topology.clusterOf[record.agent]!);
         this.#hosts.resetClock(host);
         return;
       }
       case 'DATA_CONTRADICTION':
       case 'CONTEXT_DIVERGENCE':
-        return; // both versions continue until they agree or the deadline passes
+        return; // `check` resolves these later, or acts when their deadline passes
     }
   }
 
+  /** Runs periodically. Resolves the open conflicts that can now be resolved, and handles each overdue conflict once. */
   check(now: number, out: Effects): void {
     this.#checkContexts(now, out);
     for (const conflict of this.#region.conflicts.open.values()) {
@@ -130,7 +138,11 @@ export class ConflictHandler {
     }
   }
 
-  /** Weighs all reports of the same contradiction by reliability, and keeps the value with more support. */
+  /**
+   * Tries to resolve a contradiction by a weighted vote among the last hour's reports about the same two values. Each report
+   * supports the value that its agent `expected`, weighted by the agent's reliability. A value wins if there are at least three
+   * reports and it has twice the support of the other value.
+   */
   #weighContradiction(conflict: ConflictRecord, now: number, out: Effects): void {
     const weight = new Map<string, number>();
     const { conflicts } = this.#region.conflicts.query({
@@ -159,7 +171,8 @@ export class ConflictHandler {
 
   /** Finds agents whose context keeps differing from that of their cluster. */
   #checkContexts(now: number, out: Effects): void {
-    const known = new Map<number, Majority>(); // cached, because a broadcast changes all members at once
+    // Cached per cluster, because after a broadcast all its members are checked at once.
+    const known = new Map<number, Majority>();
     for (const [agent, since] of this.#differsSince) {
       // An agent with queued work may be about to receive what it missed.
       if (now - since < DIFFERS_MS || this.#region.registry.queueDepth[agent]! > 0) continue;
@@ -200,6 +213,7 @@ export class ConflictHandler {
     return [...this.#region.conflicts.open.values()].filter((each) => each.agent === agent && isContext(each));
   }
 
+  /** Resolves the open clock conflicts (`TEMPORAL_PARADOX`) of a host's agents. `how` describes the resolution. */
   settleClocks(host: number, how: string, now: number, out: Effects): void {
     for (const conflict of this.#region.conflicts.open.values())
       if (

@@ -35,7 +35,10 @@ export const STRATEGY: Readonly<Record<ConflictType, string>> = {
   HASH_MISMATCH: 'integrity-reload',
 };
 
-/** A divergence whose `extent` exceeds `DEEP`, or a contradiction whose `extent` exceeds `MANY`, gets a higher priority. */
+/**
+ * A conflict's `extent` is the number of steps by which a context diverged, or the number of agents that a contradiction affects.
+ * Above these limits, the conflict gets a higher priority.
+ */
 const DEEP = 10;
 const MANY = 100;
 /** The time allowed for a resolution, by priority: no deadline, 1 h, 10 min, 1 min, immediately. */
@@ -138,6 +141,7 @@ export class ConflictLog {
     return first === null ? null : { count, first };
   }
 
+  /** Returns the number of conflicts that were recorded at or after this time. */
   since(at: Millis): number {
     return this.#records.length - this.#firstFrom(at);
   }

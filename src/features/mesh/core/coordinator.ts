@@ -1,10 +1,16 @@
 /**
- * The coordinator of one region of a mesh. Agents form clusters, clusters form sectors, and a region is a set of sectors. The
- * coordinator dispatches operations to its agents and reports to the mesh's root. It routes all other input to its parts:
- * `HostLiveness`, `AgentRecovery`, `ConflictHandler` and `OperatorActions`. It keeps working without the root.
+ * The coordinator of one region of a mesh, where a region is a set of sectors. It runs its part of each operation as a
+ * `Dispatch`, and sends the mesh's root a report on its agents every second. It keeps working without the root. It passes all
+ * other input to its parts:
+ *   `HostLiveness`     heartbeats of the hosts that run the agents
+ *   `AgentRecovery`    finding and restarting lost agents, on the timer `look`
+ *   `ConflictHandler`  agents whose state contradicts a message or their peers
+ *   `OperatorActions`  commands such as heal and isolate
  *
- * Cluster lead and sector coordinator are roles of agents; their decisions are made here. Conflicts, quarantine and capability
- * changes are durable. Measurements are not.
+ * Ordinary agents hold the roles of cluster lead and sector coordinator, but the decisions of those roles are made in this class.
+ * Conflicts, quarantines and capability changes are stored; latency measurements are not. An agent's "context" is a hash of the
+ * broadcasts that it has received. Methods with a contract's name, such as `instruct` or `turn` (a decision about the target
+ * time), handle that message.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -32,20 +38,23 @@ import { ConflictHandler } from './conflict-handler.ts';
 import { AgentRecovery } from './agent-recovery.ts';
 import { OperatorActions } from './operator-actions.ts';
 
-/** Leaves time for transport, so that the root's data is at most a second old. */
+/** The interval between reports to the root. It leaves time for transport, so that the root's data is at most a second old. */
 const REPORT_MS = 900;
-const SECTORS_MS = 9_000; // so that the report at ten seconds includes the sectors
-/** Agents whose impedance (predicted latency) is refreshed per input: about 0.1 ms of CPU. */
+const SECTORS_MS = 9_000; // how often a report includes each sector's latency distribution; 9 s, so that one goes out every 10 s
+/** The number of agents whose impedance is recomputed in one actor input, which takes about 0.1 ms of CPU. */
 const REFRESH_AGENTS = 4_096;
-const REFRESH_TAU = 0.97; // the quantile that operations use
-/** With more operations than this, one is always being planned, so the estimator learns without waiting for planning to pause. */
+const REFRESH_TAU = 0.97; // the latency quantile used as the impedance; operations use the same by default
+/**
+ * Learning from finished operations normally waits while any operation is being planned. With more operations than this, planning
+ * never pauses, so learning does not wait.
+ */
 const DEFERRED_LEARNING_MAX = 16;
 /**
- * Multiples of the golden ratio spread samples evenly, so that every agent is reached in at most twice the minimum of
- * questions.
+ * Successive samples of agents start at multiples of the golden ratio, modulo 1. That spreads them evenly: reaching every agent
+ * takes at most twice as many sampled questions as the theoretical minimum.
  */
 const GOLDEN = 0.618034;
-/** Length of an agent's text in the summary that is sent every second. */
+/** The most characters of an agent's text that are quoted in a report or an incident. */
 const SHOWN_CHARS = 80;
 
 export class Coordinator implements DispatchContext {
@@ -60,6 +69,7 @@ export class Coordinator implements DispatchContext {
   readonly recovery: Recovery;
   readonly history: History;
   readonly outages: Outages;
+  /** This coordinator's number, which is also the number of its region. */
   readonly me: number;
   /** The timestamp of the root's last heartbeat (`at`), and when it arrived (`heard`). */
   readonly pulse: { at: number; heard: number } = { at: 0, heard: 0 };
@@ -76,7 +86,10 @@ export class Coordinator implements DispatchContext {
   readonly #suspicions = new Suspicions();
   #samples = 0;
   #refreshed = 0;
-  /** The survey in progress; `surveyed` is the last complete one. */
+  /**
+   * The survey in progress: a pass over all agents that summarizes their latencies for the next report. `surveyed` is the last
+   * complete survey.
+   */
   #survey: Survey | null = null;
   surveyed: Survey | null = null;
   #sectorsAt = -Infinity;
@@ -133,7 +146,7 @@ export class Coordinator implements DispatchContext {
   start(now: number, out: Effects): void {
     this.#hosts.start(now);
     this.#region.expectFrom(0, now);
-    this.#samples = Math.floor(now / BEAT_MS) % 1_000_000; // avoids repeating the samples of the last start
+    this.#samples = Math.floor(now / BEAT_MS) % 1_000_000; // so that a restart does not sample the same agents again
     out.timer('beat', now);
     out.timer('look', now + 250);
     out.timer('report', now + 500);
@@ -154,6 +167,7 @@ export class Coordinator implements DispatchContext {
     out.timer('beat', now + BEAT_MS);
   }
 
+  /** Recomputes the impedance of the next batch of agents. The timer is paced to cover the region once per heartbeat interval. */
   #refresh(now: number, out: Effects): void {
     const from = this.#refreshed;
     const part = this.#region.agents.subarray(from, from + REFRESH_AGENTS);
@@ -201,7 +215,7 @@ export class Coordinator implements DispatchContext {
     out.timer(`operation/${key}`, next);
   }
 
-  // ---- Field: what a dispatch needs ---------------------------------------------------------------------------------
+  // ---- the methods of `DispatchContext`, which dispatch.ts documents ------------------------------------------------
 
   isNew(agent: number, now: number): boolean {
     return this.#region.isNew(agent, now);
@@ -227,7 +241,10 @@ export class Coordinator implements DispatchContext {
     return this.#hosts.isBusy(host, now);
   }
 
-  /** A cluster's latencies may be manipulated: isolates it and replaces its lead until an operator has looked. */
+  /**
+   * Called when the latencies of a cluster's agents have shifted together, which suggests manipulation. Opens the cluster's
+   * circuit breaker, replaces its lead and reports an incident for an operator.
+   */
   onCoordinated(cluster: number, now: number, out: Effects): void {
     this.breakers.trip('cluster', cluster, now);
     this.places.topology.promote(cluster, (agent) => this.registry.state[agent] === ACTIVE);
@@ -253,6 +270,10 @@ export class Coordinator implements DispatchContext {
     this.#agents.onOpened(where);
   }
 
+  /**
+   * Returns the starting offset of the next sample (`from`), and the suspect agents to ask again (`again`), which are those that
+   * contradicted their peers. Each suspect is followed by some peers of its cluster, for comparison.
+   */
   nextSample(): { readonly from: number; readonly again: readonly (readonly number[])[] } {
     this.#samples += 1;
     const { topology } = this.places;
@@ -311,7 +332,7 @@ export class Coordinator implements DispatchContext {
     return this.#capabilities.excluded;
   }
 
-  /** The heartbeat that a standalone agent sends every 5 s. */
+  /** Handles the heartbeat that a standalone agent sends every 5 s. A host sends `hostState` for all of its agents instead. */
   heartbeat({ agent_id: id, timestamp, impedance }: mesh.Heartbeat, source: string, now: number): void {
     const agent = this.#sender(id, source);
     if (agent === null) return;
@@ -319,13 +340,16 @@ export class Coordinator implements DispatchContext {
     this.#conflicts.watchContext(agent, Number.parseInt(impedance.current_context_hash.slice(0, 8), 16), now);
   }
 
-  /** Counts the outcome towards the agent's reliability. */
+  /** Counts an acknowledgement towards the agent's reliability. Its state is 1 for ready, -1 for a conflict, or 0 for pending. */
   acknowledged({ agent_id: id, trinary_state: state }: mesh.Acknowledge, source: string, now: number): void {
     const agent = this.#sender(id, source);
     if (agent !== null && state !== 0) this.registry.record(agent, now, state === 1);
   }
 
-  /** The agent number in `agent:mesh/812`, or null unless it is in this region and the sender is that agent or its host. */
+  /**
+   * Returns the agent number in an id such as `agent:mesh/812`. Returns null if the agent is not in this region, or if the
+   * message's `source` is neither that agent nor its host.
+   */
   #sender(id: string, source: string): number | null {
     const agent = Number(id.slice(id.lastIndexOf('/') + 1));
     if (!Number.isInteger(agent) || agent < 0 || agent >= this.registry.size || !this.#region.owns(agent)) return null;
@@ -336,6 +360,7 @@ export class Coordinator implements DispatchContext {
 
   // ---- reports to the root ------------------------------------------------------------------------------------------
 
+  /** Advances the survey by one batch of agents. Once the survey is complete, sends the region's report to the root. */
   #report(now: number, out: Effects): void {
     const withSectors = now - this.#sectorsAt >= SECTORS_MS;
     this.#survey ??= new Survey(this.places, this.registry, this.breakers, this.#region.agents, withSectors ? this.me : null);

@@ -1,13 +1,23 @@
 /**
  * A mesh coordinator's part of one operation, in which agents prepare and then commit at a target time T. A `Dispatch` plans the
  * send times, sends one batch per host and millisecond, instructs standbys for agents that do not respond, and reports counts
- * (tallies) to the conductor that drives the operation. Afterwards it feeds the measured latencies to the estimator. Nothing here
- * survives a restart.
- *
- * Work is split into slices of about 1,000 agents, and one input handles at most one slice. Each invited agent has a slot in its
- * slice's plan; it is that slot's "owner" when a standby fills in. A "lead" is an agent's predicted time to be ready.
+ * (tallies) to the conductor that drives the operation. Afterwards it "learns": it feeds the measured latencies to the estimator.
+ * Nothing here survives a restart.
  *
  *   instruct ─▶ plan a slice ─▶ … ─▶ send what is due ─▶ standbys ─▶ T ─▶ last commits ─▶ learn from a slice ─▶ … ─▶ done
+ *
+ * Terms:
+ *   slice    About 1,000 agents that are planned together. One actor input handles at most one slice.
+ *   slot     An invited agent's index in its slice's plan. That agent is the slot's "owner".
+ *   standby  Another agent that may fill a slot. Instructing a standby is called "hedging".
+ *   fate     The plan for a slot: sent in time, `SUBSTITUTED` by its standby, too late for T (`LATE_JOIN`) or `ABSTAIN`.
+ *   lead     An agent's predicted time to be ready. Predictions depend on its latency class, A to F (F is people).
+ *   recount  A request to a host to resend commit reports that are missing.
+ *   epoch    A number that increases each time that T is postponed (`SLIDE`).
+ *
+ * Agents either do synthetic work or call a user's module. An order for a module can have a `timing`. With `at-once`, agents
+ * commit as soon as the call returns. `decided` and `decided-open` are two-phase: agents commit only after the conductor's COMMIT
+ * decision, which for `decided-open` also sets T.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { canonicalJson, naturalLog } from '../../../core/kernel/index.ts';
@@ -34,7 +44,9 @@ import { type MeshPlacement, encodeRuns } from './placement.ts';
 import { OFFLINE, SETTLED_AFTER } from './registry.ts';
 import { decisionMs, isTwoPhase, OutcomeCounts, REPORT_MS } from './two-phase.ts';
 
-/** Agents planned, and learned from, per input. Each takes half a millisecond, or a few before JIT compilation. */
+/**
+ * The agents to plan, and to learn from, in one actor input. Either takes half a millisecond, or a few before JIT compilation.
+ */
 const SLICE_AGENTS = 1_024;
 const LEARNED_AGENTS = 768;
 /**
@@ -46,7 +58,7 @@ const SLICES_MS_MAX = 100;
 /** Smaller latency deviations are ignored when detecting a cluster-wide shift, because a busy machine causes them too. */
 const SHIFT_MS_MIN = 50;
 const TALLY_EVERY = 10;
-/** How often hosts are asked to resend missing commit reports. */
+/** The most recounts for an operation that does not wait for long-running work. */
 const RECOUNTS_MAX = 2;
 /** How long to keep listening after the last commit report is expected. */
 const LINGER_MS = 500;
@@ -66,13 +78,13 @@ const PLAN_FAILURE_TEXT: Readonly<Record<string, string>> = {
 const MEDIAN_SAMPLES = 101;
 const ANSWERS_MAX = 31; // distinct answers; one more entry counts all others
 /**
- * Commands that get no standbys: a broadcast must reach each agent itself, and a task with side effects must not run twice. They
- * are sent to all agents at once, even to those for which waiting is expensive.
+ * Commands that get no standbys: a broadcast (`sync`, `record`) must reach each agent itself, and a task (`act`) must not run
+ * twice. The policy `park` sends them to all agents at once, even to those for which waiting for T is expensive.
  */
 const UNHEDGED_COMMANDS: readonly mesh.Instruct['verb'][] = ['sync', 'record', 'act'];
 const UNHEDGED_PLAN = { hedge: false, policy: HOLD_POLICY.map(() => 'park' as const) };
 const OTHERS = '(others)';
-/** A just-in-time prepare should end this long before the last instant for the decision. */
+/** Two-phase prepares are timed to end this long before the deadline for the conductor's decision. */
 const PREPARED_EARLY_MS = 800;
 /** A service time up to this is the default, or was measured from calls that did no work. */
 const UNMEASURED_MS = 2;
@@ -96,7 +108,7 @@ export interface DispatchContext {
   isStopped(agent: number): boolean;
   /** The host's clock minus the local one, and the error bound, in milliseconds. */
   hostClock(host: number, now: number): { readonly offsetMs: number; readonly boundMs: number };
-  /** Whether the host has exited since `at`. It then lost the messages sent to it, through no fault of its agents. */
+  /** Whether the host has exited since `at`. If so, it lost the messages sent to it, and its agents are not to blame. */
   endedSince(host: number, at: number): boolean;
   /** Whether the host's heartbeats or event loop lag. Missing replies are then not counted against its agents. */
   isBusy(host: number, now: number): boolean;
@@ -111,8 +123,8 @@ export interface DispatchContext {
   /** Called when the latencies of a cluster's agents have shifted together in one direction. */
   onCoordinated(cluster: number, now: number, out: Effects): void;
   /**
-   * Returns where the next sample starts (`from`, a fraction of the sampling stride), and the suspect agents to ask again
-   * (`again`), each grouped with peers from its cluster for comparison.
+   * For an operation that asks only a sample of the agents. `from` is where the sample starts, as a fraction of the distance
+   * between sampled agents. `again` lists agents that contradicted their peers, each grouped with peers from its cluster.
    */
   nextSample(): { readonly from: number; readonly again: readonly (readonly number[])[] };
   /** Receives the agents' answers to one question, to detect agents that contradict their peers. */
@@ -120,13 +132,18 @@ export interface DispatchContext {
 }
 
 interface Slice {
+  /** The slice's plan and the state of each of its slots. */
   readonly operation: Operation;
   /** The index in `plan.order` of the next slot to send. */
   next: number;
+  /** By slot: the estimator's bucket for the agent's queue depth when the slice was planned. */
   readonly depth: Uint32Array;
   /** The median of (measured / predicted) latency for class A when the slice was planned. */
   readonly half: number;
-  /** Timings of the invited agent's reply by slot, in milliseconds. `total` is 0 if there was no reply. */
+  /**
+   * Timings of the owner's reply by slot, in milliseconds: delivery (`forward`, NaN if the clocks are too uncertain), queueing
+   * (`wait`), work (`service`) and return (`reverse`). `total` covers the first three, and is 0 if there was no reply.
+   */
   readonly forward: Float32Array;
   readonly wait: Float32Array;
   readonly service: Float32Array;
@@ -150,12 +167,13 @@ export class Dispatch {
   /** The address of the conductor, which receives the tallies. */
   readonly #conductor: string;
   readonly #context: DispatchContext;
+  /** The payload size by class, in the units that the estimator uses for that class. */
   readonly #units: readonly number[];
   /** The latency quantile used as the lead, by class. */
   readonly #tau: readonly number[];
   readonly #permille: readonly number[];
   readonly #slices: Slice[] = [];
-  readonly #sliceBySector = new Map<number, Slice>(); // by sector
+  readonly #sliceBySector = new Map<number, Slice>();
   /** By agent: its slot in its slice plus one, or 0 if it is not invited. */
   readonly #slotByAgent: Int32Array;
   /** The sectors that remain to be planned. `#planAt` is when the next slice is due. */
@@ -163,17 +181,21 @@ export class Dispatch {
   #planAt: number;
   readonly #sliceMs: number;
   /**
-   * The region being served. When standing in for another coordinator, only the clusters that have this one as their backup are
-   * served.
+   * The region (a coordinator's set of sectors) being served. If it is that of a failed coordinator, this dispatch serves only
+   * the clusters whose backup sector belongs to the local coordinator.
    */
   readonly #region: number;
   #selected: Uint8Array | null = null;
+  /** Counts of the agents that are part of the operation but got no slot. */
   #unplanned = { invited: 0, late: 0, abstained: 0 };
+  /** The number of agents that take no part because they are frozen or halted. */
   #frozen = 0;
   /** The number of agents whose hosts report that they are not working on the operation. */
   #gone = 0;
+  /** Why agents could not be selected or planned, for the user; '' if there was no problem. */
   #why = '';
   #sequence = 0;
+  /** Whether the counts have changed since the last tally was sent. */
   #dirty = true;
   #talliedAt = -Infinity;
   #learning: LearningPass | null = null;
@@ -206,10 +228,10 @@ export class Dispatch {
   #lateMs = 0;
   /** The slowest return latency among the invited agents, in milliseconds. */
   #reverseMs = 0;
-  /** The outcome counts of a two-phase operation, otherwise null. */
+  /** The outcome counts of a two-phase operation, otherwise null. A null check of this field therefore tests for two phases. */
   readonly #outcomes: OutcomeCounts | null;
   #decision: 'COMMIT' | 'ABORT' | null = null;
-  /** When an agent's prepare is sent; any time in the past means at once. */
+  /** Returns when to send an agent its prepare message. Any time in the past means at once. */
   #sendAt: (agent: number) => number = () => 0;
   #hasHedged = false;
 
@@ -236,7 +258,10 @@ export class Dispatch {
     if (this.#outcomes !== null) this.#timePrepares(now);
   }
 
-  /** Schedules the prepares to end together: shortly before a given T, or as soon as the slow measured agents can finish. */
+  /**
+   * Sets `#sendAt` so that the agents of a two-phase operation finish preparing together. They finish shortly before the decision
+   * is due or, with `decided-open`, as soon as 95 % of them can. An agent that was never measured starts at once.
+   */
   #timePrepares(now: number): void {
     const { topology, treeMs } = this.#context.places;
     const predictedLead = this.#context.prepareTimes.leads();
@@ -253,7 +278,7 @@ export class Dispatch {
     this.#sendAt = (agent) => readyBy - (predictedLead(agent) ?? Infinity);
   }
 
-  /** Whether the agents run a user's module. */
+  /** Whether the agents run a user's module. Only such an order has a `hedge` budget, even if it is 0. */
   get #isModule(): boolean {
     return this.order.hedge !== undefined;
   }
@@ -266,6 +291,7 @@ export class Dispatch {
     return next;
   }
 
+  /** Plans, recounts, sends and tallies as due. Once no more reports are expected, it learns from them and finishes. */
   #step(now: number, out: Effects): number | null {
     if (this.isPlanning && now >= this.#planAt) this.#plan(now);
     if (this.#recounting > 0 || (now >= this.#recountAt && this.#mayRecount)) this.#recount(now, out);
@@ -295,6 +321,7 @@ export class Dispatch {
     return this.#todo.length > 0;
   }
 
+  /** Whether the caller waits for the agents' work to finish, rather than for an exact instant. */
   get #waitsForCompletion(): boolean {
     return this.order.window_ms >= WIDE_WINDOW_MS || this.order.timing !== undefined;
   }
@@ -311,7 +338,7 @@ export class Dispatch {
 
   /** When hosts are next asked for missing reports. */
   get #recountAt(): number {
-    // Also before T, because an agent that is lost while it prepares must not hold up the decision.
+    // A two-phase operation also polls before T, because an agent that is lost while it prepares must not hold up the decision.
     if (this.#outcomes !== null) return Math.max(this.#began, this.#recountedAt) + POLL_MS;
     return this.#waitsForCompletion ? Math.max(this.#target, this.#recountedAt) + POLL_MS : this.#reportsDueAt;
   }
@@ -324,8 +351,8 @@ export class Dispatch {
   }
 
   /**
-   * The number of commit reports still expected. A prepared agent commits at T even if its host is busy, so its report is on the
-   * way, unless a host has exited.
+   * The number of commit reports still expected. A prepared agent commits at T even if its host is busy, so its report counts as
+   * expected unless a host has exited.
    */
   get #outstandingReports(): number {
     if (this.#outcomes !== null) return this.#outcomes.pending.size + Number(this.#hasUnsent);
@@ -362,7 +389,7 @@ export class Dispatch {
     if (this.#hasAllReports && missing.some((owners) => owners.length > 0)) {
       this.#hasAllReports = false;
       if (!this.#waitsForCompletion) this.#recounts += 1;
-      this.#dirty = true; // the next tally announces a later `heard_at`
+      this.#dirty = true; // the next tally tells the conductor to wait longer (`heard_at`)
     }
     for (const [host, owners] of missing.entries())
       for (let from = 0; from < owners.length; from += mesh.ROWS_MAX) {
@@ -372,6 +399,7 @@ export class Dispatch {
       }
   }
 
+  /** Applies the conductor's decision to postpone T (`SLIDE`), abort or commit, and forwards it to every host. */
   turn({ action, epoch, target }: mesh.Turn, now: number, out: Effects): void {
     if (epoch <= this.#epoch && action === 'SLIDE') return;
     if (this.#outcomes !== null && action !== 'SLIDE') this.#decide(action, action === 'COMMIT' ? target : now);
@@ -403,7 +431,11 @@ export class Dispatch {
     return Math.round(at + this.#context.hostClock(host, now).offsetMs);
   }
 
-  /** Handles a PREPARED report. Its timings were measured on the clock of `host`. */
+  /**
+   * Handles a host's report of prepared agents. It records their answers and timings, instructs standbys for agents that reported
+   * a conflict, and cancels one agent of each slot whose owner and standby are both prepared. The timings were measured on the
+   * clock of `host`.
+   */
   prepared(data: mesh.Prepared, host: number, now: number, out: Effects): void {
     const boundMs = this.#context.hostClock(host, now).boundMs + data.bound_us / 1_000;
     const conflicts = data.conflicts === undefined ? null : new Set(data.conflicts);
@@ -448,6 +480,7 @@ export class Dispatch {
     if (losers.agents.length > 0) this.#standDown(losers, out);
   }
 
+  /** Handles a host's report of commits and other outcomes. `data.nothing` lists the slots that no agent is working on. */
   committed(data: mesh.Committed, host: number, now: number): void {
     const boundMs = Math.min(this.#context.hostClock(host, now).boundMs, this.order.window_ms);
     for (let i = 0; i < data.agents.length; i++) {
@@ -468,10 +501,10 @@ export class Dispatch {
         if (!this.#sliceFor(agent).operation.isReady(this.#slotFor(agent))) this.#context.prepareTimes.forget(agent);
         if (this.#decision === null || this.#context.isStopped(agent)) this.#stop(agent);
       }
-    // A module's calls are aborted at the deadline, which does not mean that their agents are gone.
+    // A host aborts a module's calls at the deadline. Slots that it reports as `nothing` after that do not indicate lost agents.
     const deadline = this.#target + this.order.window_ms + (this.order.timing === undefined ? OVERTIME_MS : 0);
     if (this.#isModule && this.#outcomes === null && now >= deadline) return;
-    // A thread that ended after T may have committed without reporting it.
+    // A host thread that ended after T may have committed without reporting it.
     const isUnknown = this.#decision === 'COMMIT' && now >= this.#target && this.#context.endedSince(host, this.#began);
     for (const owner of data.nothing ?? [])
       if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#stop(owner);
@@ -587,6 +620,7 @@ export class Dispatch {
     return Uint8Array.from(CLASSES, (_, i) => (i === HUMAN && agents === undefined ? 0 : 1));
   }
 
+  /** Plans the next slice: takes sectors until it has about `SLICE_AGENTS` agents, and computes their send times. */
   #plan(now: number): void {
     this.#planAt += this.#sliceMs; // a late step catches up
     const { places, estimator, breakers, me } = this.#context;
@@ -685,6 +719,7 @@ export class Dispatch {
 
   // ---- sending ------------------------------------------------------------------------------------------------------
 
+  /** Sends the prepare messages that are due, to owners and to standbys. */
   #send(now: number, out: Effects): void {
     const own = this.#byHost();
     const standbySlots: { readonly slice: Slice; readonly slot: number }[] = [];
@@ -706,7 +741,10 @@ export class Dispatch {
     }
   }
 
-  /** Once the unanswered calls to a module fit within the hedging budget, gives each of them a standby. */
+  /**
+   * Gives a standby to each unanswered call to a module. That happens once, when the share of unanswered calls has fallen to the
+   * order's `hedge` budget (in thousandths) or to one half, whichever is less.
+   */
   #hedgeSlowest(standbySlots: { readonly slice: Slice; readonly slot: number }[]): void {
     const { hedge = 0 } = this.order;
     if (hedge === 0 || this.#hasHedged || this.isPlanning) return;
@@ -748,6 +786,7 @@ export class Dispatch {
     return this.#context.places.layout.hosts.map(() => []);
   }
 
+  /** Appends the agent to the list of its host, and returns the host's number. */
   #add(byHost: number[][], agent: number): number {
     const { places } = this.#context;
     const host = places.hostOf(places.topology.clusterOf[agent]!);
@@ -755,6 +794,7 @@ export class Dispatch {
     return host;
   }
 
+  /** Sends a host the prepare messages for these agents. For standbys, `owners` has the owner of each one's slot. */
   #prepare(host: number, agents: readonly number[], owners: readonly number[] | null, now: number, out: Effects): void {
     const { operation, verb, payload, weight, tokens, window_ms: windowMs, priority, timing } = this.order;
     for (const agent of agents) this.#outcomes?.pending.add(agent);
@@ -785,6 +825,7 @@ export class Dispatch {
     if (this.#decision === 'COMMIT') this.#retime(host, 'COMMIT', epoch, this.#target, now, out);
   }
 
+  /** Cancels agents whose slot another agent fills. `stands_for` has the owner of each one's slot. */
   #standDown(losers: { readonly agents: readonly number[]; readonly stands_for: readonly number[] }, out: Effects): void {
     const [agents, owners] = [this.#byHost(), this.#byHost()];
     for (const [i, agent] of losers.agents.entries()) owners[this.#add(agents, agent)]!.push(losers.stands_for[i]!);
@@ -935,7 +976,10 @@ export class Dispatch {
     return this.#learning !== null || this.#slices.length > 0;
   }
 
-  /** Learns from one cluster, which has the slots from `from` up to `next`. */
+  /**
+   * Learns from one cluster, which has the slots from `from` up to `next`. Replies and failures count towards each agent's
+   * reliability and the cluster's circuit breaker. The timings then update the estimator, unless they shifted all together.
+   */
   #learnCluster({ slice, next, usual, answers }: LearningPass, cluster: number, from: number, now: number, out: Effects): void {
     const { operation, depth, forward, wait, service, total } = slice;
     const { estimator, breakers, accuracy, places } = this.#context;
@@ -950,7 +994,8 @@ export class Dispatch {
       const agent = plan.invited[slot]!;
       if (plan.fate[slot] === ABSTAIN || plan.fate[slot] === SUBSTITUTED) continue; // known to be down, so it was not instructed
       const answered = operation.hasAnswered(slot);
-      // An agent that is still working has not failed; otherwise its host would have reported it as stopped.
+      // An agent without a reply counts as failed only if its host reported it as stopped; otherwise it is still working. It is
+      // also excused if its host exited or is busy, if it is halted, or if its predicted lead has not passed yet.
       if (!answered && !operation.isStopped(slot)) continue;
       if (!answered && (hasEnded || isBusy || this.#context.isStopped(agent))) continue;
       if (!answered && now < plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]!) continue;
@@ -967,7 +1012,8 @@ export class Dispatch {
     }
     if (this.#isAborted && !this.#isModule) return; // after an abort, missing replies mean nothing
     this.#context.onOpened(breakers.record(cluster, done, failed, now));
-    // A module's calls take as long as its work does, so a shift says nothing about the cluster.
+    // `residuals` holds each agent's log(measured / expected). If they all shift together twice in a row, the cluster's estimates
+    // are frozen. The check is skipped on a busy host, and for a module, whose calls take as long as their work does.
     const moved = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
     if (moved === 'frozen') this.#context.onCoordinated(cluster, now, out);
     const observation = this.#observation;
@@ -1004,13 +1050,17 @@ function nextSendTime({ operation: { plan }, next }: Slice): number {
 }
 
 /**
- * Adjusts the quantile `tau` for a class whose waiting costs `hold` times as much, within the range that the estimator tracks.
+ * Adjusts the quantile `tau` for a class whose waiting for T costs `hold` times as much as usual, so that such agents are
+ * instructed later. The result stays within the quantiles that the estimator tracks (`TAUS`).
  */
 function tauFor(tau: number, hold: number): number {
   return Math.max(TAUS[0]!, Math.min(TAUS.at(-1)!, hold === 1 ? tau : criticalTau(tau / (1 - tau), hold)));
 }
 
-/** Explains why no agent matched, by naming the first requirement that no agent meets together with the earlier ones. */
+/**
+ * Explains why no agent matched. `lacking` has one entry per requirement: how many agents `have` it, and how many also meet all
+ * earlier requirements (`leftWithAllBefore`). The first requirement that leaves no agent is named.
+ */
 function lackingText(lacking: NoMatch): string {
   const at = lacking.findIndex(({ leftWithAllBefore }) => leftWithAllBefore === 0);
   const { term: needed, have } = lacking[at] ?? { term: 'the requested capability', have: 0 };

@@ -1,10 +1,12 @@
 /**
  * Predicts an agent's lead (also called impedance): how long before the target time of a mesh operation it must be instructed.
  *
- * The central estimate is the delivery delay, plus the wait for its queue depth, plus the service time for the payload. It is
- * multiplied by a quantile `tau` of (measured / predicted), which is tracked online for each agent class. That share of the
- * agents is then ready in time, whatever the distribution. One sample counts for at most a factor of two. This file holds the
- * per-class tables; per-agent values are in the `Registry`.
+ * The central estimate is the delivery delay, plus the wait for the agent's queue, plus the service time for the payload. The
+ * lead is that estimate times a safety factor: the quantile `tau` of (measured / predicted), which is tracked online for each
+ * latency class of agents. With `tau` = 0.95, for example, 95 % of the agents are ready in time, whatever the distribution. A
+ * "residual" is log(measured / predicted), and a prediction "covers" a sample that did not exceed it.
+ *
+ * One sample counts for at most a factor of two. This file holds the per-class tables; per-agent values are in the `Registry`.
  *
  * Sources: Gibbs and Candes, Adaptive conformal inference, 2021; Angelopoulos et al., Conformal PID control, 2023 (quantile
  * tracking); the critical ratio of the newsvendor model.
@@ -18,7 +20,8 @@ export const TAUS: readonly number[] = [0.5, 0.9, 0.95, 0.99, 0.999];
 /** The quantiles of log(measured / predicted) that are tracked per agent. */
 const AGENT_TAUS: readonly number[] = [0.1, 0.5, 0.9];
 /**
- * The minimum step for each of `TAUS`, in log space. Where samples are dense, a small step converges within a thousand of them.
+ * For each of `TAUS`, the minimum step by which a sample moves the quantile, in log space. Near the median samples are dense, so
+ * even a small step converges within a thousand samples.
  */
 const STEPS_MIN: readonly number[] = [0.0005, 0.003, 0.005, 0.01, 0.02];
 /** The prior (measured / predicted) at each of `TAUS`, for a class without measurements. It errs on the early side. */
@@ -26,11 +29,11 @@ const PRIOR_RATIOS: readonly number[] = [1, 1.8, 2.2, 3.5, 6];
 const DEPTH_BUCKETS = 9; // queue depth buckets: 0, 1, 2, 3-4, 5-8, 9-16, 17-32, more, unknown
 const UNKNOWN_DEPTH = 8;
 const DEPTH_MAX_AGE_MS = 10_000; // two heartbeats; an older queue depth is treated as unknown
-const KNOTS = 17; // points of the payload curve: 0, 1, 2, 4 ... 32,768 units, linear between them
+const KNOTS = 17; // knots of the payload curve (service time by payload size): 0, 1, 2, 4 ... 32,768 units, linear between them
 const PAYLOAD_MAX = 32_768;
 const CLAMP = 2; // a sample counts as half to twice the expected value, so one false report has little effect
 const COLD = [1.5, 1.3, 1.2, 1.12, 1.06]; // extra safety factor for an agent with 0 to 4 observations
-const LEVEL_GAIN = 0.12; // the weight of one sample once an agent has eight
+const LEVEL_GAIN = 0.12; // the weight of a new sample in an agent's moving averages, once the agent has eight samples
 const CURVE_GAIN_MIN = 0.002; // small, because a class shares the curve and has thousands of samples a minute
 const COVERAGE_WINDOW = 20_000; // the number of a class's predictions over which coverage is averaged
 
@@ -59,23 +62,31 @@ export function criticalTau(lateCost: number, holdCost: number): number {
   return lateCost / (lateCost + holdCost);
 }
 
-/** Returns how far one sample moves an estimate of the tau-quantile: slightly down if it covered the sample, otherwise up. */
+/**
+ * Returns how far one sample moves an estimate of the tau-quantile: slightly down if the sample was at most the estimate
+ * (`isCovered`), otherwise up.
+ */
 export function quantileStep(tau: number, isCovered: boolean, step: number): number {
   return step * (isCovered ? tau - 1 : tau);
 }
 
 export class Estimator {
   readonly registry: Registry;
-  // Queue wait by class and depth bucket, in multiples of the service time.
+  // Queue wait by class and depth bucket, in multiples of the service time. `#waitSeen` has the sample counts.
   readonly #wait = new Float64Array(CLASSES.length * DEPTH_BUCKETS);
   readonly #waitSeen = new Float64Array(CLASSES.length * DEPTH_BUCKETS);
+  /** By class and knot: the service time as a multiple of that for an empty payload. `#curveSeen` has the sample weights. */
   readonly #curve = new Float64Array(CLASSES.length * KNOTS);
   readonly #curveSeen = new Float64Array(CLASSES.length * KNOTS);
+  /** By class and entry of `TAUS`: that quantile of the residuals. `#seen` has each class's sample count. */
   readonly #logRatio = new Float64Array(CLASSES.length * TAUS.length);
   readonly #seen = new Float64Array(CLASSES.length);
+  /** By class and entry of `TAUS`: the moving share of samples that the quantile covered. */
   readonly #covered = new Float64Array(CLASSES.length * TAUS.length);
   readonly #frozen = new Set<number>();
-  /** Clusters whose agents shifted together in the last round: 1 for slower, -1 for faster. */
+  /**
+   * Clusters whose agents' latencies shifted together in their last operation: 1 for slower, -1 for faster. `anomaly.ts` sets it.
+   */
   readonly moved: Map<number, number> = new Map();
 
   constructor(registry: Registry) {
@@ -109,6 +120,7 @@ export class Estimator {
     return central * this.ratio(this.registry.topology.classOf[agent]!, tau) * this.coldFactor(agent, tau);
   }
 
+  /** Returns the extra safety factor for an agent with few observations, or 1. */
   coldFactor(agent: number, tau: number): number {
     return tau > 0.5 ? (COLD[this.registry.observations[agent]!] ?? 1) : 1;
   }
@@ -211,7 +223,8 @@ export class Estimator {
 
     const count = registry.observations[agent]!;
     this.#trackQuantiles(agentClass, agent, residual, count);
-    // A sample on the same side as an already displaced median indicates a real change, so adapt faster.
+    // `median` is the agent's median residual. If it is far from zero and this sample errs in the same direction, the agent's
+    // speed has really changed, so adapt faster.
     const median = registry.residual[agent * 3 + 1]!;
     const isShift = count > COLD.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
@@ -248,6 +261,7 @@ export class Estimator {
     this.#curve[at]! *= 1 + Math.max(CURVE_GAIN_MIN, 1 / (20 + seen)) * weight * logError;
   }
 
+  /** Moves the agent's and the class's quantiles towards one residual. `count` is the agent's number of earlier observations. */
   #trackQuantiles(agentClass: number, agent: number, residual: number, count: number): void {
     const { residual: own } = this.registry;
     const gain = count === 0 ? 0 : 0.15;
@@ -279,6 +293,7 @@ export function clampLog(value: number, times: number): number {
   return Math.max(-most, Math.min(most, value));
 }
 
+/** Returns the knot at or below this payload size, and how far the size is towards the next knot (`share`, 0 to 1). */
 function locateKnot(units: number): { readonly knot: number; readonly share: number } {
   if (!(units >= 0)) assert(false, `a payload of ${units} units`);
   const kept = Math.min(units, PAYLOAD_MAX);

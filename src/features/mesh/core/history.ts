@@ -29,7 +29,10 @@ export class History {
     this.#since = new Float64Array(sectors).fill(Infinity);
   }
 
-  /** Records the current figures, indexed by sector. It may be called any number of times a minute. */
+  /**
+   * Records the current figures, indexed by sector: its `active` agents, all its agents (`members`) and their mean impedance. It
+   * may be called any number of times a minute.
+   */
   record(now: number, active: readonly number[], members: readonly number[], impedanceMs: readonly number[]): void {
     const minute = Math.floor(now / MINUTE_MS);
     if (minute < this.#minute) return;

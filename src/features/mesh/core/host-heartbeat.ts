@@ -11,8 +11,9 @@ export type HeartbeatResult =
   | { readonly ok: false; readonly reason: 'wrong-length' | 'row-outside' | 'old' };
 
 /**
- * Applies one heartbeat. `agents[i]` is the mesh-wide number of the host's i-th agent, and `offsetMs` is the host's clock minus
- * the local one.
+ * Applies one heartbeat, and returns how many agents are `alive` and how many have just gone offline (`gone`). `agents[i]` is the
+ * mesh-wide number of the host's i-th agent, and `offsetMs` is the host's clock minus the local one. `last.sequence` is the
+ * sequence number of the previous heartbeat, and is updated.
  */
 export function applyHostHeartbeat(
   registry: Registry,

@@ -1,7 +1,8 @@
 /**
- * The part of a mesh coordinator that exchanges heartbeats with the hosts that run its agents. It tracks which hosts are alive
- * and how their clocks differ, and moves the agents of a lost host to the others. The table `home` stores the host of each moved
- * cluster of agents.
+ * The part of a mesh coordinator that exchanges heartbeats with the hosts that run its agents. The coordinator sends a `Beat`,
+ * and each host sends a `HostState`. This class tracks which hosts are alive and how their clocks differ, and moves the agents of
+ * a lost host to the other hosts. The table `home` stores the host of each moved cluster of agents. `Region` holds the state that
+ * the coordinator's parts share, and `Restores` tracks its requests to restart agents.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { fromBase64 } from '../../../core/kernel/index.ts';
@@ -15,17 +16,20 @@ import { SERVING_PERMILLE } from './availability.ts';
 import { BEAT_MS, type Region } from './region.ts';
 import type { Restores } from './restores.ts';
 
-/** A host that misses three heartbeats gets no work; after 30 s its agents move to other hosts. */
+/** A host that is silent for this many heartbeat intervals gets no work. After `LOST_MS`, its agents move to other hosts. */
 const MISSED = 3.5;
 export const LOST_MS = 30_000;
+/** After this many heartbeats with the wrong number of agents, the host is sent its list of agents again. */
 const DIFFERS_BEATS = 3;
 const LATE_MS = 250;
-/** A healthy event loop lags by a few milliseconds. */
+/** A host whose event loop lags by more than this is busy. A healthy loop lags by a few milliseconds. */
 const BUSY_MS = 25;
 
+/** What the coordinator knows about a host. `sequence` and `heardAt` are the number and arrival time of its last heartbeat. */
 export interface HostView {
   sequence: number;
   heardAt: number;
+  /** Estimates the host's clock offset from the round trips of heartbeats. */
   clock: ClockBound;
   /** The clock error bound that the host claims; Infinity if it claims none. */
   claimedMs: number;
@@ -39,7 +43,10 @@ export interface HostView {
   differs: number;
 }
 
-/** Receives what heartbeats reveal about conflicts. */
+/**
+ * Receives the events in heartbeats that matter for conflict handling: a jump of the host's clock, and each agent's context (a
+ * hash of the broadcasts that it has received).
+ */
 export interface HeartbeatListener {
   onClockJump(host: number, now: number, out: Effects): void;
   onContext(agent: number, context: number, now: number): void;
@@ -90,6 +97,7 @@ export class HostLiveness {
     return wakeLateMs > BUSY_MS || now - heardAt > this.#region.places.beatMs(host) + LATE_MS;
   }
 
+  /** Handles a host's heartbeat: updates the estimate of its clock, and the liveness, queue depth and context of its agents. */
   hostState(data: mesh.HostState, source: string, now: number, out: Effects): void {
     const host = this.#hosts[data.host];
     const alive = fromBase64(data.alive);
@@ -101,7 +109,8 @@ export class HostLiveness {
       if (host.clock.addExchange(exchange) === 'jumped') this.#listener.onClockJump(data.host, now, out);
     }
     if (data.agents !== agents.length) {
-      // The host was lost and is back, or missed that the mesh grew. Another coordinator may be about to update it.
+      // The host has an outdated list of agents: it was given up and is back, or it missed that the mesh grew. Wait a few
+      // heartbeats before correcting it, because another coordinator may be about to do so.
       host.differs += 1;
       if (host.differs >= DIFFERS_BEATS) this.#assign(data.host, now, out);
       host.heardAt = now;
@@ -119,7 +128,10 @@ export class HostLiveness {
     for (const [i, index] of data.index.entries()) this.#listener.onContext(agents[index]!, data.context[i] ?? 0, now);
   }
 
-  /** The host's agents return with its next heartbeat. An agent that crashed it stays quarantined until it is healed. */
+  /**
+   * Handles the exit of a host, which is then restarted. Its agents are offline until its next heartbeat. An agent that crashed
+   * the host stays quarantined until an operator heals it.
+   */
   hostEnded({ host: number, why, agent }: mesh.HostEnded, now: number, out: Effects): void {
     const host = this.#hosts[number];
     if (host === undefined) return;
@@ -138,7 +150,7 @@ export class HostLiveness {
     this.checkOutages(now, out);
   }
 
-  /** Tracks sectors with less than 95 % of their agents, and such clusters in otherwise healthy sectors. */
+  /** Updates the list of outages: sectors with less than 95 % of their agents running, and such clusters in the other sectors. */
   checkOutages(now: number, out: Effects): void {
     const down = new Set<string>();
     const isDown = ({ active, degraded, offline, quarantined }: HealthCounts): boolean =>
@@ -172,6 +184,7 @@ export class HostLiveness {
     out.send({ contract: mesh.AdoptIntent, data, audience: this.#region.places.layout.hosts[host]!, subject: data.number });
   }
 
+  /** Sends the coordinator's heartbeat to the hosts, then checks for silent hosts. */
   beat(now: number, out: Effects): void {
     // If this timer is late, heartbeats may still be waiting in our own inbox: do not blame the hosts.
     const late = now - this.#beatDue;
@@ -180,7 +193,7 @@ export class HostLiveness {
     const data: mesh.Beat = { coordinator: this.#region.me, at: now };
     for (const [number, host] of this.#hosts.entries()) {
       const audience = this.#region.places.layout.hosts[number]!;
-      // Stop sending to a host that is about to be given up, so that its agents stop before they start elsewhere.
+      // Stop sending to a host that is about to be given up, so that it stops its agents before they start elsewhere.
       if (now - host.heardAt < LOST_MS / 2 || host.isLost)
         out.send({ contract: mesh.BeatState, data, audience, subject: 'beat', priority: 3, ttl: 5_000 });
     }

@@ -35,6 +35,7 @@ export interface Job {
   /** The people who were asked, in order. */
   readonly asked: readonly string[];
   readonly at: Millis;
+  /** The deadline. `at` is when the job was assigned. */
   readonly answer_by: Millis;
   readonly ended_at: Millis | null;
   /** The answer. In the state `asked`, it holds the error if a person could not be notified. */
@@ -86,8 +87,8 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     for (const job of this.#jobs.values()) {
       if (job.ended_at !== null) continue;
       this.#open += 1;
-      // Re-evaluate a question at once. A program's outcome normally arrives by itself, but needs a timeout in case the mesh was
-      // restored from a backup.
+      // A job for a person is checked at once. A program's outcome normally arrives as an activity result, but never does if the
+      // mesh was restored from a backup, so it gets a timeout.
       out.timer(jobKey(job), job.agent === null ? now : job.answer_by + LATE_MS);
     }
   }
@@ -211,6 +212,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
       return out.timer(jobKey(job), Math.min(at, answerBy));
     }
     const asked: Job = { ...job, state: 'asked', asked: [...job.asked, person.name] };
+    // The person has approved requests for this capability in advance, so the answer is yes without asking.
     if (person.consents.includes(job.capability))
       return this.#end(asked, 'done', 'yes', `${person.name} (approved in advance)`, now, out);
     this.#put(asked, out);
@@ -256,6 +258,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     }
   }
 
+  /** Ends a job, records that in the ledger without its texts, and drops the oldest ended job beyond `ENDED_KEPT`. */
   #end(job: Job, state: Job['state'], answer: string, by: string, now: Millis, out: Effects): void {
     const ended: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX), by, ended_at: now };
     this.#open -= 1;

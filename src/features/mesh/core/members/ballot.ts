@@ -1,6 +1,7 @@
 /**
  * The vote on one two-phase operation of a fleet's members, which prepare, vote, and then all commit at a target time T. The
- * mesh's root uses a `Ballot` to work out when votes are due, when to decide, whether to commit, and T itself.
+ * mesh's root uses a `Ballot` to work out when votes are due, when to decide and whether to commit. T is either fixed by the
+ * caller (`at`) or automatic: chosen at the decision, as early as the decision can reach every member.
  */
 import { QUORUM, trinaryQuorum } from '../quorum.ts';
 import { driftMs } from './link.ts';
@@ -8,19 +9,21 @@ import { type Plan, TIMEOUT_MS } from './messages.ts';
 import type { BeginRecord, DecisionRecord } from './types.ts';
 
 const MARGIN_MS = 100;
-/** A distant T is decided no earlier than this, because clocks drift and members leave in the meantime. */
+/** A distant fixed T is decided at most about this long before its deadline, because clocks drift and members leave meanwhile. */
 const DECIDE_AHEAD_MS = 5_000;
 /** How long members wait for a decision after the root's own time limit. */
 const EXPIRY_GRACE_MS = 5_000;
-/** The minimum wait for stragglers once the quorum is met, with and without a latency prediction. */
+/** The minimum wait for slow members once the quorum is met. The `COLD` value applies if some prepare times are unknown. */
 const STRAGGLER_MS = 250;
 const COLD_STRAGGLER_MS = 1_000;
 
+/** The caller's options for the vote, and when the request arrived (`askedAt`). */
 type Terms = NonNullable<BeginRecord['terms']>;
 
 export interface Forecast {
   /** The time from now until the last vote is predicted to reach the root. */
   readonly leadMs: number;
+  /** Whether the prepare time of some member is unknown, which makes `leadMs` unreliable. */
   readonly isCold: boolean;
 }
 
@@ -32,6 +35,7 @@ export interface VoteCount {
 }
 
 export class Ballot {
+  /** The message that tells the nodes' coordinators when votes are due and when the operation expires. */
   readonly plan: Plan;
   /** When `verdict` may change without a new vote. */
   wakeAt: number = Infinity;
@@ -42,9 +46,13 @@ export class Ballot {
   readonly #openedAt: number;
   readonly #timeoutAt: number;
   readonly #driftMs: number;
+  /** When the quorum was first met, if T is automatic. */
   #metAt: number | undefined;
 
-  /** `reachMs` is the time needed to store a decision and deliver it to the slowest host. */
+  /**
+   * `run` identifies this attempt at the operation. `reachMs` is the time needed to store a decision and deliver it to the
+   * slowest host.
+   */
   constructor(run: string, terms: Terms, payload: Plan['payload'], forecast: Forecast, reachMs: number, now: number) {
     const { at = null, askedAt, timeoutMs, marginMs = MARGIN_MS } = terms;
     this.#approval = terms.approvedBy === undefined ? '' : `; approved by ${terms.approvedBy}`;
@@ -54,7 +62,7 @@ export class Ballot {
     this.#openedAt = now;
     this.#timeoutAt = askedAt + (timeoutMs ?? TIMEOUT_MS + 2 * forecast.leadMs);
     this.#driftMs = 2 * driftMs((at ?? now) - now);
-    // Late votes only delay an automatic T, but they abort a fixed one, which therefore gets more slack.
+    // Late votes only delay an automatic T, but they abort an operation with a fixed T, so its votes are requested earlier.
     const votesBy =
       at === null
         ? now + Math.min(forecast.leadMs, (this.#timeoutAt - now) * 0.75)
@@ -73,6 +81,7 @@ export class Ballot {
     if (!this.#isQuorum(prepared + pending, invited))
       return abort(`${invited - prepared - pending} of ${invited} members cannot commit, and ${needed}`);
     const isMet = this.#isQuorum(prepared, invited);
+    // With a fixed T, commit between `decideFrom` and `decideBy`. A later decision would not reach every member before T.
     if (at !== null) {
       const decideBy = at - reachMs - this.#driftMs - Math.min(this.#marginMs, MARGIN_MS) / 2;
       if (now >= decideBy) {
@@ -83,6 +92,7 @@ export class Ballot {
       this.wakeAt = now < decideFrom ? decideFrom : decideBy;
       return isMet && now >= decideFrom ? { decision: 'commit', at, reason: tally + this.#approval, timedOut: false } : null;
     }
+    // With an automatic T, wait for the quorum until the timeout, and then briefly for the remaining members.
     this.wakeAt = this.#timeoutAt;
     if (!isMet) return now >= this.#timeoutAt ? abort(`${tally} within the time limit, and ${needed}`, true) : null;
     this.#metAt ??= now;
@@ -94,7 +104,7 @@ export class Ballot {
   }
 
   #isQuorum(ready: number, invited: number): boolean {
-    // The tolerance makes 7 of 100 meet 0.07, whose product with 100 is a little above 7.
+    // The tolerance absorbs floating-point error: 7 of 100 must meet a quorum of 0.07, but 0.07 * 100 is slightly above 7.
     const rule = { readyMin: this.#quorum - 1e-12, conflictMax: 1, transitMax: 1 };
     return trinaryQuorum({ invited, ready, conflict: 0, transit: 0 }, rule).decision === 'PROCEED';
   }

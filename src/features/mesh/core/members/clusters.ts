@@ -1,6 +1,7 @@
 /**
  * Groups the mesh members of one node (a "sector") into clusters, elects each cluster's lead member, and keeps a circuit breaker
  * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together.
+ * `CLUSTER` and `SECTOR` are the thresholds and timings of the two kinds of breaker.
  */
 import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
 import { CLUSTER, recordOutcomes, SECTOR } from '../breakers.ts';
@@ -35,7 +36,7 @@ export class FailureDomain {
   record(calls: readonly { readonly isFault: boolean }[], now: number): boolean {
     const failed = calls.filter(({ isFault }) => isFault).length;
     if (failed > 0) this.#breaker ??= new CircuitBreaker({ ...this.#rules, probes: 1 });
-    // One successful probe closes the breaker, so ignore the successes if a probe of the same operation failed.
+    // One successful probe would close a half-open breaker, so ignore the successes if another call of this operation failed.
     const succeeded = failed > 0 && this.state(now) === 'half-open' ? 0 : calls.length - failed;
     const at = Math.floor(now);
     const hasOpened = recordOutcomes(this.#breaker, succeeded, failed, at);
@@ -45,6 +46,7 @@ export class FailureDomain {
     return hasOpened;
   }
 
+  /** Opens the breaker until a time that was saved earlier, unless it is already open for longer. */
   restore(openUntil: number): void {
     if (openUntil <= (this.openUntil ?? -Infinity)) return;
     this.openUntil = openUntil;

@@ -1,12 +1,16 @@
 /**
- * Opens, replaces and closes the links between the tiers of a fleet's mesh (member host, node coordinator, root). The lower tier
- * chooses a session id, and the upper tier accepts it with an id of its own. A frame counts only if it carries both, so a frame
- * of an earlier session is never mistaken for a new one.
+ * Opens, replaces and closes the links between the tiers of a fleet's mesh: from a member host up to its node's coordinator, and
+ * from a coordinator up to the root. A `Link` turns unreliable frames into ordered messages.
+ *
+ * In the handshake, the lower tier chooses an id (`session`), and the upper tier replies with an id of its own (`accepted`). From
+ * then on a frame counts only if it carries both ids, so a frame of an earlier connection is never mistaken for a new one. The
+ * upper tier answers unknown ids with a `reset` frame, which makes the lower tier reconnect.
  */
 import { Link, LINK_TIMEOUT_MS } from './link.ts';
 import type { MachineOptions } from './machines.ts';
 import type { Frame } from './messages.ts';
 
+/** `up` is called when the link becomes usable, and `down` when it is lost. */
 export interface UplinkListener<In> {
   up(now: number): void;
   down(now: number): void;
@@ -131,6 +135,7 @@ export class Downlinks<Out> {
   }
 }
 
+/** Returns the earliest time at which one of the items must be polled again, or Infinity. */
 export function earliest(items: Iterable<{ wakeAt(): number }>): number {
   let at = Infinity;
   for (const item of items) at = Math.min(at, item.wakeAt());

@@ -1,7 +1,13 @@
 /**
- * The middle tier of a fleet's mesh, between the member hosts and the root. Each node has one coordinator, and the node's members
- * are its "sector". It keeps the member list, takes part in two-phase operations on the members' behalf, and forwards callers'
- * requests to the root. Operations that are limited to this sector are run by an embedded root.
+ * The middle tier of a fleet's mesh, between the member hosts (the processes that run members) and the root. Each node has one
+ * coordinator, and the node's members are its "sector". The coordinator keeps the member list (`Roster`), takes part in two-phase
+ * operations on the members' behalf, and forwards callers' requests to the root. It is a state machine without I/O, whose inputs
+ * and effects are described in `machines.ts`.
+ *
+ * A "run" is one attempt at an operation, and `SectorRun` is this node's part in it. A "survey" is a query that lists members and
+ * may also heal or quarantine them. A "census" tells the root this sector's number of members. `#remote` is the connection to the
+ * fleet's root. `#local` connects to a root embedded in this coordinator, which runs the operations that are limited to this
+ * sector.
  */
 import { classifyImpedance } from '../classes.ts';
 import { electLead } from './clusters.ts';
@@ -18,8 +24,8 @@ import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from '.
 import { isFrame, isHostMessage } from './validate.ts';
 
 /**
- * The minimum interval between reports of the sector's size, for members that join one by one. It needs no timer, because the
- * link's pings wake the coordinator.
+ * The minimum interval between census messages, so that members that join one by one do not cause one each. A delayed census
+ * needs no timer, because the link's pings wake the coordinator.
  */
 const CENSUS_MS = 1_000;
 
@@ -34,11 +40,13 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   readonly #runs = new Map<string, SectorRun>();
   readonly #remote: RootConnection | undefined;
   #local: (RootConnection & { readonly root: Root }) | undefined;
+  /** The root's last list of all sector sizes. It is passed to the next root, which then knows which sectors are missing. */
   #sizes: SectorSizes = [];
   /** The sector size last reported to the current root, and when. */
   #census: { readonly members: number; readonly at: number } | undefined;
+  /** Whether the node is stopping on purpose. It then reports no members, so that they do not count as lost. */
   #isRetired = false;
-  /** Replies that wait until their changes are stored. */
+  /** Replies to surveys that healed or quarantined members. They wait until those changes are stored. */
   readonly #pendingReplies: (() => void)[] = [];
   #effects: CoordinatorEffect[] = [];
 
@@ -67,7 +75,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return this.#remote?.uplink.link.isReady ?? false;
   }
 
-  /** This sector's members. Without a link to the root, delays and offsets are relative to this node. */
+  /**
+   * Lists the selected members of this sector. Without a link to the root, delays and clock offsets are relative to this node.
+   */
   members(selection: MemberSelection, now: number): MemberInfo[] {
     return this.#sector.roster.select(selection).map((member) => this.#describe(member, now));
   }
@@ -96,6 +106,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         for (const { id, via } of this.#runs.values())
           if (id === input.id) via?.send({ type: 'cancel', id, reason: input.reason });
         return;
+      // The outcomes of a gather's calls count towards the circuit breakers of the members' clusters.
       case 'answered': {
         const { roster, emit } = this.#sector;
         const calls = input.calls.flatMap(({ name, isFault }) =>
@@ -158,6 +169,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#census = { members, at: now };
   }
 
+  /** Creates a connection to a root. Each time its link comes up, the unfinished runs and pending requests are sent again. */
   #connect(): RootConnection {
     const uplink: RootLink = new Uplink(this.#options, {
       up: () => {
@@ -167,8 +179,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       },
       down: (now) => {
         for (const run of this.#runs.values()) run.loseRoot(uplink);
-        // Answer at once, without waiting for a write: the caller needs the reply while there is no root, to know that it must
-        // retry.
+        // The root will not answer the pending surveys, so answer them now. A heal or quarantine gets an empty reply without
+        // waiting for storage, because the caller must get it while there is still no root to know that it has to retry. Other
+        // surveys are answered from this sector.
         for (const survey of requests.disconnect(now))
           if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
           else this.#survey(survey, now, this.#sector.emit);
@@ -223,7 +236,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'release':
         return this.#forget(message.run);
       case 'survey': {
-        const { link } = uplink; // reply on this link only; a later one may reuse the query number
+        const { link } = uplink; // reply on this link only, because the root on a later link may reuse the query number
         return this.#survey(message, now, ({ query, members: all, sectors }) => {
           for (const members of chunks(all)) link.send({ type: 'members', query, members, isLast: false });
           link.send({ type: 'members', query, members: [], sectors, isLast: true });
@@ -251,6 +264,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#sector.emit({ type: 'drop-host', host, reason });
   }
 
+  /** Answers a survey from this sector's roster, after healing or quarantining the selected members if it asks for that. */
   #survey(request: SurveyRequest, now: number, reply: (answer: SurveyAnswer) => void): void {
     const { query, selection, heal, quarantine = false, health = false } = request;
     const { roster, store } = this.#sector;

@@ -1,6 +1,7 @@
 /**
  * Computes the health of a fleet's mesh from the member counts of its sectors (one per node), and decides whether an operation
- * may start while the mesh is degraded.
+ * may start while the mesh is degraded. The share of active members selects a `mode`, whose restrictions are in `modes.ts`. The
+ * mesh's circuit breaker is open while too many of the sectors' breakers are open.
  */
 import { isMeshOpen } from '../breakers.ts';
 import { allowedIn, modeForActiveShare, RESTRICTIONS } from '../modes.ts';
@@ -31,7 +32,7 @@ export function admissionRefusal(
   const isMeshWide = members === undefined && Object.keys(labels).length === 0;
   const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
   if (allowed.ok) return null;
-  // An action has a target time, so it is rejected where the mode would otherwise queue it.
+  // The mode may ask to queue a low-priority operation. These operations have a target time, so they are rejected instead.
   const { queuesBelow } = RESTRICTIONS[mode];
   if (priority < queuesBelow) return `the mesh is in mode ${mode}: priority ${priority} is too low; use at least ${queuesBelow}`;
   return allowed.why.replace('--yes', 'approvedBy, or --yes');
@@ -58,7 +59,10 @@ export class Census {
     if (size !== undefined) size.forgetAt = now + LOST_MS;
   }
 
-  /** Stops counting the disconnected sectors among these targets, or all of them. */
+  /**
+   * Forgets the disconnected sectors that `targets` names, so that they no longer count as lost. Without `targets`, forgets all
+   * of them.
+   */
   heal(targets: readonly string[] | undefined): void {
     for (const [node, size] of this.#sizes)
       if (size.forgetAt < Infinity && (targets?.includes(`sector/${node}`) ?? true)) size.forgetAt = -Infinity;

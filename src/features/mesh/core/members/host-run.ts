@@ -1,7 +1,8 @@
 /**
  * One two-phase operation inside a member host, the process that runs members of a fleet's mesh. It schedules each member's
  * `prepare`, sends their votes to the node's coordinator, has them commit at the target time T or abort, and reports the
- * outcomes.
+ * outcomes. It calls no member itself: `poll` emits effects that ask for the calls, and `answer` receives their results. Times
+ * from the coordinator are converted to the local clock by subtracting `clock.offsetMs`.
  */
 import type { ClockEstimate } from '../clock-bound.ts';
 import { chunks, driftMs } from './link.ts';
@@ -13,10 +14,14 @@ import type { DecisionRecord, MemberOutcome } from './types.ts';
 const ABORT_WAIT_MS = 5_000;
 /** Members that are due within this time start together. */
 const START_GRAIN_MS = 4;
-/** Reporting a batch costs many times the CPU of committing it, so a large batch is reported this long after T. */
+/**
+ * Reporting commits costs many times the CPU of making them, and would delay other hosts on the machine that are still
+ * committing. The results of a large batch are therefore held back until this long after T.
+ */
 const QUIET_MS = 100;
 const LARGE_BATCH_MIN = 100;
 
+/** One member's part in the operation. It should start preparing at `startAt`, and is expected to need `leadMs` for that. */
 interface Participant {
   readonly startAt: number;
   readonly leadMs: number;
@@ -35,8 +40,10 @@ export class HostRun {
   readonly #participants = new Map<string, Participant>();
   /** The members that have not started preparing, with the earliest start last. */
   readonly #queue: Participant[];
+  /** By reason: the names of the members whose `abort` the next `poll` asks for. */
   readonly #aborts = new Map<string, string[]>();
   readonly #commitTimeoutMs: number;
+  /** How long before T the commit effect is emitted, for members that wait for T themselves. */
   readonly #commitLeadMs: number;
   /** Prepared members that have not been told to commit. */
   #ready: Participant[] = [];
@@ -45,15 +52,16 @@ export class HostRun {
    * machine.
    */
   #staged: Batch | null = null;
-  /** Batches that were told to commit. Their members' `phase` is updated lazily, which also avoids iterating at T. */
+  /** Batches that were told to commit. Their members' `phase` is updated later, by `#markCommitting`, to avoid iterating at T. */
   readonly #commitBatches: Batch[] = [];
   #isCommitting = false;
   #send: (message: HostToSector) => void;
+  /** T on the local clock, or null while it is unknown. `#boundMs` is its error bound. */
   #at: number | null;
   #boundMs = 0;
   /** `open`: no decision yet. `armed`: it will commit at T. `closing`: it only waits for calls to return. */
   #phase: 'open' | 'armed' | 'closing' = 'open';
-  /** When the current phase ends. */
+  /** When the current `#phase` ends. While it is `armed`, this is T. */
   #until: number;
   #prepared = 0;
   #declined = 0;
@@ -83,6 +91,7 @@ export class HostRun {
     return this.#done === this.#participants.size;
   }
 
+  /** Applies the root's decision. A commit arms the operation for T, unless T has already passed. */
   decide(decision: DecisionRecord & { readonly boundMs: number }, clock: ClockEstimate, now: number): void {
     if (this.#phase !== 'open') return;
     if (decision.decision === 'abort' || decision.at === null)
@@ -112,6 +121,7 @@ export class HostRun {
     this.#withdraw(member, 'aborted', 'the member left');
   }
 
+  /** Handles the result of a member's `prepare`, `commit` or `abort`. */
   answer(input: Extract<HostInput, { run: string }>, now: number): void {
     const member = this.#participants.get(input.name);
     if (member === undefined) return;
@@ -206,6 +216,7 @@ export class HostRun {
     while (this.#commitBatches.length > 0) for (const member of this.#commitBatches.pop()!.members) member.phase = 'committing';
   }
 
+  /** When to send the vote totals: at once if every member has voted, and otherwise at most every `VOTE_INTERVAL_MS`. */
   #voteAt(): number {
     if (!this.#hasNewVotes || this.#phase !== 'open') return Infinity;
     return this.#prepared + this.#declined === this.#participants.size ? -Infinity : this.#votedAt + VOTE_INTERVAL_MS;
@@ -223,8 +234,8 @@ export class HostRun {
   }
 
   /**
-   * Withdraws every member that has not been told to commit. With `wasAwaited`, an overdue `prepare` counts as the member's
-   * fault.
+   * Enters the `closing` phase, and withdraws every member that has not been told to commit. `blamesSlowMembers` is true if time
+   * ran out waiting for members: a `prepare` that has run longer than expected then counts as the member's fault.
    */
   #close(outcome: MemberOutcome, reason: string, wasAwaited: boolean, now: number): void {
     this.#phase = 'closing';
@@ -237,11 +248,12 @@ export class HostRun {
       if (!isUncommitted(member)) continue;
       const isBusy = member.phase === 'preparing';
       this.#withdraw(member, outcome, reason);
-      // Do not wait for its `abort`, which may be blocked by a `prepare` that never returns.
+      // Do not wait for this member's `abort`, which may be blocked by a `prepare` that never returns.
       if (isBusy) this.#finish(member);
     }
   }
 
+  /** Takes a member out of the operation with this outcome, and asks for its `abort` if it has started preparing. */
   #withdraw(member: Participant, outcome: MemberOutcome, reason: string): void {
     Object.assign(member.result, { outcome, reason });
     if (member.phase === 'prepared') this.#prepared -= 1;
@@ -259,7 +271,7 @@ export class HostRun {
   }
 }
 
-/** A conflict is a problem with the action, so it does not count as the member's fault. */
+/** Classifies a member's error. A conflict (the action contradicts the member's state) does not count as the member's fault. */
 function failureKind({ conflict }: Extract<HostInput, { type: 'threw' }>): Pick<HostResult, 'fault' | 'conflict'> {
   return conflict === undefined ? { fault: 'threw' } : { conflict };
 }

@@ -1,6 +1,7 @@
 /**
  * The lowest tier of a fleet's mesh: the members of one process or connection. It keeps them registered with the node's
- * coordinator, also across reconnects, and runs their part of each two-phase operation.
+ * coordinator, also across reconnects, and runs their part of each two-phase operation as a `HostRun`. It is a state machine
+ * without I/O, whose inputs and effects are described in `machines.ts`.
  */
 import { earliest, Uplink } from './connections.ts';
 import { HostRun } from './host-run.ts';
@@ -64,7 +65,8 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
       run.poll(now, effects);
       if (run.isFinished) this.#runs.delete(id);
     }
-    // Frames go first, because calling members' code may take long and would distort the pings.
+    // Frames go first. The other effects call members' code, which may take long and would distort the latency that pings
+    // measure.
     return [...this.#uplink.flush(now).map((frame) => ({ type: 'send', frame }) as const), ...effects];
   }
 

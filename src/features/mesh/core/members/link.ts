@@ -16,7 +16,7 @@ const RETRANSMIT_MS_MIN = 30;
 const RETRANSMIT_MS_MAX = 2_000;
 /** Limits a retransmission, so that a peer that is merely busy does not get the whole backlog twice. */
 const RETRANSMIT_FRAMES_MAX = 16;
-/** A smaller offset that is also within its error bound is treated as zero, as between two processes on one machine. */
+/** A clock offset up to this is treated as zero if it is also within its error bound, as between two processes on one machine. */
 const SAME_CLOCK_MS = 2;
 const MEMBERS_PER_MESSAGE = 250;
 
@@ -33,6 +33,7 @@ export function driftMs(durationMs: number): number {
 }
 
 export class Link<Out> {
+  /** The lower tier's id for this connection. `accepted` is the upper tier's id, once it is known. Frames carry both. */
   readonly session: string;
   accepted: string | undefined;
   /** The usual one-way delay. */
@@ -41,13 +42,17 @@ export class Link<Out> {
   slowDelayMs = 0;
   readonly #timeoutMs: number;
   readonly #clock = new ClockBound();
+  /** The recent round-trip times in milliseconds. */
   readonly #trips: number[] = [];
+  /** Received messages that cannot be delivered yet, by sequence number. */
   readonly #early = new Map<number, unknown>();
   readonly #unacknowledged: Out[] = [];
+  /** The number of sent messages that the peer has acknowledged. `#transmitted` counts those that were sent at least once. */
   #acknowledged = 0;
   #transmitted = 0;
   #received = 0;
   #owesAck = false;
+  /** The peer's pings that need a reply: the time in each ping, and when it arrived. */
   #pongs: (readonly [number, number])[] = [];
   #pingAt = -Infinity;
   #retransmitAt = Infinity;
@@ -63,7 +68,7 @@ export class Link<Out> {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Messages flow once the peer's clock is known. */
+  /** Whether a round trip has been measured, so that the peer's clock is known. Messages are delivered only from then on. */
   get isReady(): boolean {
     return this.#trips.length > 0;
   }
@@ -107,6 +112,9 @@ export class Link<Out> {
     return messages;
   }
 
+  /**
+   * Returns the frames to send now: replies to pings, a ping if one is due, retransmissions, new messages or an acknowledgement.
+   */
   flush(now: number): Frame[] {
     if (now < this.wakeAt()) return [];
     const head = { session: this.session, ...(this.accepted !== undefined && { accepted: this.accepted }), ack: this.#received };
@@ -142,10 +150,12 @@ export class Link<Out> {
     return Math.min(this.#pingAt, this.#retransmitAt);
   }
 
+  /** Updates the clock offset and the delays from the reply to a ping. `received` and `answered` are on the peer's clock. */
   #measure([sent, received, answered]: readonly [number, number, number], now: number): void {
-    // Drift can make the peer's holding time exceed a very short round trip.
+    // Clamped at zero, because with clock drift the peer's time between `received` and `answered` can exceed a very short round
+    // trip.
     const tripMs = Math.max(0, now - sent - (answered - received));
-    // The clocks also drift during the exchange, which widens its bound.
+    // The clocks also drift during the exchange, so widen it by `padMs`, which widens the error bound of the offset.
     const padMs = driftMs(now - sent);
     const exchange = { sent: now - tripMs - padMs, received: answered, answered, returned: now + padMs };
     if (this.#clock.addExchange(exchange) === 'impossible') return;

@@ -1,8 +1,10 @@
 /**
  * The options, inputs and effects of the three state machines of a fleet's mesh: `MemberHost` (the members of one process),
  * `Coordinator` (one node, whose members form a "sector") and `Root` (the whole mesh). Together they run two-phase operations in
- * which members prepare and then commit at a target time T. The machines do no I/O; a driver connects them to timers, transports
- * and storage.
+ * which members prepare and then commit at a target time T. An operation has an `id`, and `run` identifies one attempt at it.
+ *
+ * The machines do no I/O; a driver connects them to timers, transports and storage. They exchange `Frame`s, which the driver
+ * carries without inspecting them.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
@@ -28,8 +30,8 @@ export interface MachineOptions {
 }
 
 /**
- * Asks the driver to write each given record unless the operation already has it, and then to reply with all of the operation's
- * records. Without records, it only reads.
+ * Asks the driver to store an operation's records (its begin, decision or result). A record that is already stored is never
+ * replaced. The driver then replies with all of the operation's records. If `records` is empty, it only reads.
  */
 export interface StoreEffect {
   readonly type: 'store';
@@ -66,7 +68,8 @@ export type HostInput =
       readonly conflict?: ConflictType | undefined;
     }
   /**
-   * A halt, policy or budget prevented the call to `prepare` or `commit`, or, with `missed`, T had passed. Neither is a fault.
+   * A halt, policy or budget prevented the call to `prepare` or `commit`. If `missed` is true, the call was instead not made
+   * because T had passed. Neither case is the member's fault.
    */
   | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string; readonly missed?: boolean }
   /** `abort` returned or threw. */
@@ -86,10 +89,14 @@ export type HostEffect =
   | { readonly type: 'joined'; readonly names: readonly string[] }
   /** Another member of the node has each of these names, so they did not join. */
   | { readonly type: 'name-taken'; readonly names: readonly string[] }
-  /** Answer for each name with `prepared`, `threw` or `refused`. `at` is T on this clock, if it is known yet. */
+  /**
+   * Call `prepare` for each named member, and answer with `prepared`, `threw` or `refused`. `at` is T on the local clock, or null
+   * if T is not known yet.
+   */
   | { readonly type: 'prepare'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number | null }
   /**
-   * A hint that needs no answer: a `commit` with this same array will probably follow at T. Not emitted if `commitLeadMs` is set.
+   * A hint that lets the driver get ready, and needs no answer: a `commit` effect with the same `names` array will probably
+   * follow at T. It is not emitted if `commitLeadMs` is set.
    */
   | { readonly type: 'stage'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number }
   /** Commit now; `at` is T on the local clock. Answer for each name with `committed`, `threw` or `refused`. */
@@ -98,7 +105,9 @@ export type HostEffect =
       readonly operation: HostOperation;
       readonly names: readonly string[];
       readonly at: number;
-      /** Answers should be held until then, so that processing them takes no CPU from hosts that are still committing. */
+      /**
+       * The driver should hold back its answers until this time, so that they take no CPU from hosts that are still committing.
+       */
       readonly quietUntil: number;
     }
   /**
@@ -113,12 +122,15 @@ export interface CoordinatorOptions extends MachineOptions {
   readonly node: string;
   /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
   readonly hasRoot: boolean;
-  /** Returns the text to use instead of a member's error when this operation causes a quarantine, or null to keep the error. */
+  /**
+   * Returns the text to record instead of a member's error in this operation, such as in the reason for a quarantine, or null to
+   * keep the error.
+   */
   readonly redactReason?: (operation: string) => string | null;
 }
 
 export type CoordinatorInput =
-  /** `host` is the driver's name for a connection. The frame is validated. */
+  /** A frame from a member host, which the coordinator validates. `host` is the driver's name for the connection. */
   | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown }
   | { readonly type: 'host-closed'; readonly host: string }
   | { readonly type: 'root-frame'; readonly frame: Frame }
@@ -133,8 +145,8 @@ export type CoordinatorInput =
   | { readonly type: 'restore'; readonly record: SectorRecord | null }
   | { readonly type: 'sector-stored'; readonly error?: string }
   /**
-   * Starts an operation. It is answered by one `result` or `failed`, even across a change of root; until then, another `act` with
-   * the same id is ignored. With `local`, it covers only this sector and bypasses the root.
+   * Starts an operation. Exactly one `result` or `failed` effect follows, even across a change of root. Until then, another `act`
+   * with the same id is ignored. With `local`, the operation covers only this sector and bypasses the root.
    */
   | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
   /** Aborts the operation unless it is decided. Its `result` still follows. */
@@ -167,7 +179,10 @@ export type RootInput =
   | { readonly type: 'frame'; readonly node: string; readonly frame: Frame }
   /** The nodes that are alive. An operation waits for their coordinators to connect, and stops waiting for a node that is removed. */
   | { readonly type: 'nodes'; readonly nodes: readonly string[] }
-  /** Optional: the store has this operation without a result. Coordinators also report their unfinished operations. */
+  /**
+   * Optional: asks the root to finish an operation that is stored without a result. The root also learns of unfinished operations
+   * from the coordinators.
+   */
   | { readonly type: 'recover'; readonly id: string }
   | StoreInput;
 

@@ -1,7 +1,12 @@
 /**
  * The messages between the three tiers of a fleet's mesh: member hosts, node coordinators ("sectors") and the root. They carry
  * two-phase operations, in which members prepare and then commit at a target time T. `run` identifies one attempt at an
- * operation. Times are on the sender's clock unless noted.
+ * operation. The usual order is:
+ *
+ *   invite ▶ offer ▶ plan ▶ prepare ▶ votes ▶ decide ▶ report ▶ release (the sector may forget the run)
+ *
+ * If the root fails, a new root takes the operation over. The "first root" is the root that began the operation. Times are on the
+ * sender's clock unless noted.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type {
@@ -18,7 +23,7 @@ import type {
 } from './types.ts';
 
 export const TIMEOUT_MS = 60_000;
-/** Votes are sent at most this often, except the last. */
+/** The minimum interval between `Votes` messages. The message with the final totals is sent at once. */
 export const VOTE_INTERVAL_MS = 10;
 /** A longer error message is truncated, with a note of its full length. */
 export const REASON_LENGTH_MAX = 1_000;
@@ -31,7 +36,9 @@ export interface Frame {
   readonly accepted?: string;
   /** The upper tier does not know this session. */
   readonly reset?: true;
-  /** How many messages the sender has received in order. */
+  /**
+   * How many messages the sender has received in order. `seq` numbers this frame's `message`, and `ping` is a ping's send time.
+   */
   readonly ack?: number;
   readonly seq?: number;
   readonly message?: unknown;
@@ -67,7 +74,7 @@ export interface Prepare {
   readonly action: string;
   readonly payload: Json;
   readonly members: readonly string[];
-  /** For each member, how long before `readyBy` it starts; null to start at once. */
+  /** For each member, how long before `readyBy` it starts preparing; null to start at once. */
   readonly leadsMs: readonly (number | null)[];
   readonly readyBy: number;
   /** T, if the caller chose it. */
@@ -103,18 +110,24 @@ export interface Offer {
 export interface Resumed {
   readonly type: 'resumed';
   readonly run: string;
-  /** Null if the sector cannot continue. `shiftMs` is the first root's clock minus this root's. */
+  /**
+   * Null if the sector cannot continue. `hasPlan` tells whether it has received the `Plan`. `shiftMs` is the first root's clock
+   * minus the new root's.
+   */
   readonly state: { readonly offer: Offer; readonly hasPlan: boolean; readonly shiftMs: number } | null;
 }
 
-/** The root's decision. `at` is on the clock of the root that began the operation; `isOwn` is true if that is the sender. */
+/** The root's decision. `at` is on the first root's clock, and `isOwn` is true if the sender is the first root. */
 export interface Decide extends DecisionRecord {
   readonly type: 'decide';
   readonly run: string;
   readonly isOwn: boolean;
   /** The first root's clock minus the sender's, if the sender has taken over the vote. */
   readonly shiftMs?: number | undefined;
-  /** Asks for a report that only counts the members that followed the decision within this window. */
+  /**
+   * If set, members that aborted as told, or committed within this many milliseconds of T, are only counted in a `summary`
+   * message instead of being listed in the report.
+   */
   readonly summaryWindowMs?: number | undefined;
 }
 
@@ -127,7 +140,7 @@ export interface Plan {
   readonly payload: Json;
   /** When the votes should be at the root. */
   readonly votesBy: number;
-  /** True if a later root sent it. The times are still on the first root's clock. */
+  /** True if a root that took over sent the plan. The times are still on the first root's clock. */
   readonly isResumed?: boolean;
   readonly at: number | null;
   readonly expiresAt: number;
@@ -137,8 +150,9 @@ export interface Plan {
 export type MeshFailure = 'timeout' | 'conflict' | 'storage';
 
 /**
- * Messages from a coordinator to the root. `query` identifies a member query on its link. A long list is split over several
- * messages, and a final message ends it.
+ * Messages from a coordinator to the root. `query` identifies a member query (a survey) on its link. A long list of members is
+ * split over several messages, the last of which has `isLast`. `census` reports the sector's size. `unfinished` names a run that
+ * the sector still holds after a reconnect, and `forgotten` a run that it does not know.
  */
 export type SectorToRoot =
   | { readonly type: 'act'; readonly request: ActRequest }

@@ -14,7 +14,7 @@ interface PendingAct {
   members: MemberResult[];
   isCancelled: boolean;
   wasSent: boolean;
-  /** Finite only while there is no root. */
+  /** When the request times out. It is Infinity while a root is connected. */
   giveUpAt: number;
 }
 
@@ -52,7 +52,9 @@ export class Requests {
     for (const act of this.#acts.values()) this.#send(act);
   }
 
-  /** Returns the surveys that will get no answer. */
+  /**
+   * Called when the link to the root is lost. Starts the operations' timeouts, and returns the surveys that will get no answer.
+   */
   disconnect(now: number): Survey[] {
     for (const act of this.#acts.values()) {
       act.members = [];
@@ -63,6 +65,7 @@ export class Requests {
     return unanswered;
   }
 
+  /** Handles a reply of the root. Member lists arrive in parts, and are collected until the final message. */
   receive(message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>): void {
     if (message.type === 'members') {
       const { query, sectors } = message;

@@ -15,11 +15,15 @@ export function countReported({ report, summary }: SectorReport): number {
   return report.length + (summary?.invited ?? 0);
 }
 
-/** Whether a member did anything other than follow the decision in time. Such members are always listed individually. */
+/**
+ * Whether a member did anything other than commit within the window or abort for the decision's reason. Such members are always
+ * listed individually.
+ */
 export function isException({ outcome, lateMs, reason }: MemberResult, windowMs: number, decisionReason: string): boolean {
   return outcome === 'committed' ? Math.abs(lateMs ?? Infinity) > windowMs : outcome !== 'aborted' || reason !== decisionReason;
 }
 
+/** Combines the sectors' reports. Invited members that no report covers count as `unknown`, and their nodes as unreachable. */
 export function buildActResult(
   id: string,
   begin: BeginRecord,

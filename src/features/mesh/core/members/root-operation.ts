@@ -1,9 +1,12 @@
 /**
- * One two-phase operation at the root of a fleet's mesh. The root invites the sectors (one per node), stores a begin record,
- * collects the members' votes, stores the decision, collects the reports and stores the result.
+ * One two-phase operation at the root of a fleet's mesh. The root invites the sectors (one per node), and each replies with an
+ * "offer": how many of its members take part and how long they need. The root then stores a begin record, collects the members'
+ * votes in a `Ballot`, stores the decision, collects the reports and stores the result. Finally it "releases" the sectors, which
+ * may then forget the operation.
  *
- * Each record is written once and the stored version always wins, so a later root can safely take over the vote. It keeps using
- * the first root's clock.
+ * Each record is written once, and after every write the operation continues from what the store holds. A later root can
+ * therefore safely take over ("resume") the vote. The later root keeps all times on the first root's clock. A `run` is the id of
+ * one root's attempt at the operation.
  */
 import { sha256Hex, sortedJson } from '../../../../core/kernel/index.ts';
 import { Ballot } from './ballot.ts';
@@ -21,6 +24,7 @@ const INVITE_MS = 5_000;
 /** Longer than a link may be silent, so that a takeover waits for every node that is not lost. */
 const RESUME_MS = 15_000;
 const ROOT_CHANGED = 'the root changed before the decision';
+/** The request options that are stored as the begin record's `terms`, so that another root can decide the vote. */
 const TERMS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy'] as const;
 const STORE_RETRY_MS = 500;
 const STORE_ATTEMPTS = 20;
@@ -34,10 +38,11 @@ export interface RootContext {
   readonly census: Census;
   /** The recent peak of the store's latency. */
   storeMs: number;
-  /** Added to the margin after decisions have arrived late. */
+  /** Extra time allowed for a decision to reach the members. It grows when decisions arrive late, and decays otherwise. */
   extraMs: number;
   /** The nodes that are connected or expected. */
   nodes(): string[];
+  /** Whether the node is disconnected and the root has stopped waiting for it. */
   readonly isGone: (node: string, now: number) => boolean;
   emit(effect: StoreEffect): void;
 }
@@ -55,14 +60,14 @@ interface Part {
 }
 
 export class RootOperation {
-  /** The id by which sectors know this attempt. It changes if another root turns out to have begun the operation. */
+  /** The id by which sectors know this attempt. It is `#ownRun`, unless the stored begin record comes from another root. */
   run: string;
   isDone = false;
   readonly #root: RootContext;
   readonly #id: string;
   readonly #ownRun: string;
   readonly #parts = new Map<string, Part>();
-  /** The digest of each calling node's request. */
+  /** By calling node: a hash of its request's action and payload, to detect an id that is reused for a different request. */
   readonly #callers = new Map<string, string>();
   /** Attempts at this operation that sectors still hold, and that must be released. */
   readonly #heldRuns: [node: string, run: string][] = [];
@@ -75,9 +80,9 @@ export class RootOperation {
   #decision: DecisionRecord | undefined;
   #ballot: Ballot | undefined;
   #cancelReason: string | undefined;
-  /** Why the operation is aborted before any member prepares. */
+  /** Why the operation was not admitted, or null. A refused operation is aborted before any member prepares. */
   #refusal: string | null = null;
-  /** The answer of each node that was asked to resume. */
+  /** The answer of each node that was asked to resume: undefined until it arrives, and null if the node cannot continue. */
   readonly #resumed = new Map<string, Resumed['state'] | undefined>();
   /** After a takeover: the first root's clock minus this root's. */
   #shiftMs: number | undefined;
@@ -148,6 +153,7 @@ export class RootOperation {
     }
   }
 
+  /** Handles the store's reply, which has all of the operation's records, and moves to the phase that those records call for. */
   stored(input: StoreInput, now: number): void {
     const written = this.#write.records;
     if (input.type === 'store-failed') {
@@ -161,6 +167,7 @@ export class RootOperation {
       this.#root.storeMs = Math.max(now - this.#write.startedAt, this.#root.storeMs / 2);
     const { begin, decision, result } = input.records;
     if (begin === undefined) {
+      // Nothing is stored yet. Start the operation, or drop it if no caller has requested it.
       if (this.#request !== undefined) return this.#invite(this.#request.request, now);
       this.#release();
       this.isDone = true;
@@ -176,6 +183,7 @@ export class RootOperation {
     else if (decision !== undefined) {
       this.#decision = decision;
       this.#enter('reporting');
+    // Abort if the begin record has no `terms` to vote by, or if an embedded root would have to take over the vote.
     } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined))
       this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
     else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
@@ -258,7 +266,8 @@ export class RootOperation {
   }
 
   /**
-   * Also asks nodes without invited members, because a node resends its callers' requests and cancellations before it answers.
+   * Asks the nodes for their state, to take over the vote. Nodes without invited members are asked too: a node resends its
+   * callers' requests and cancellations before it answers, so its answer shows that those have arrived.
    */
   #askToResume(now: number): void {
     this.#phase = 'resuming';
@@ -269,7 +278,10 @@ export class RootOperation {
     }
   }
 
-  /** The payload is not stored, so a sector that lacks the plan takes part only if a caller has repeated the request. */
+  /**
+   * Continues the vote with the sectors that can, using the median of their estimates of the first root's clock. The payload is
+   * not stored. A sector that never received it (`hasPlan` is false) can take part only if a caller has repeated the request.
+   */
   #resume(now: number): void {
     const request = this.#request?.digest === this.#begin!.digest ? this.#request.request : undefined;
     const shifts: number[] = [];
@@ -330,6 +342,7 @@ export class RootOperation {
     return this.#ballot!.verdict(count, this.#reachMs(), now + (this.#shiftMs ?? 0));
   }
 
+  /** The time needed to store a decision and deliver it to the slowest host. */
   #reachMs(): number {
     let downMs = 0;
     for (const [node, { offer }] of this.#parts)
@@ -350,6 +363,7 @@ export class RootOperation {
     for (const [node, run] of this.#heldRuns) this.#root.sectors.send(node, { type: 'release', run });
   }
 
+  /** Sends the result to the callers whose request matches the stored one. The other callers get a conflict error. */
   #answer({ members, ...result }: ActResult): void {
     const { sectors } = this.#root;
     for (const [node, digest] of this.#callers) {

@@ -1,6 +1,8 @@
 /**
- * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs two-phase operations and collects
- * member lists (surveys). It holds no state about individual members, so a new root needs no handover.
+ * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs two-phase operations, each as a
+ * `RootOperation`. It also runs surveys: member queries that it forwards to every node before it merges their answers. Its
+ * `Census` records each sector's size. It holds no state about individual members, so a new root needs no handover. It is a state
+ * machine without I/O, whose inputs and effects are described in `machines.ts`.
  */
 import { Downlinks, earliest } from './connections.ts';
 import { Census } from './health.ts';
@@ -10,6 +12,7 @@ import type { SectorToRoot } from './messages.ts';
 import { type RootContext, RootOperation } from './root-operation.ts';
 import type { MemberInfo, SurveyAnswer } from './types.ts';
 
+/** A survey in progress: the node that asked (`caller`), its request (`asked`) and each node's answer so far. */
 interface Survey {
   readonly caller: string;
   readonly asked: Extract<SectorToRoot, { type: 'survey' }>;
@@ -24,7 +27,7 @@ export class Root implements Machine<RootInput, RootEffect> {
   /** For each node that has not connected yet, the time until which the root waits for it. */
   readonly #awaited = new Map<string, number>();
   #liveNodes: ReadonlySet<string> | undefined;
-  /** Until this time, a root that has not been given the live nodes waits for any node. */
+  /** Until this time, no disconnected node counts as gone. That applies only before a `nodes` input has named the live nodes. */
   #startupUntil: number | undefined;
   #polledAt = -Infinity;
   #serial = 0;
@@ -108,6 +111,7 @@ export class Root implements Machine<RootInput, RootEffect> {
     return Math.min(this.#context.sectors.wakeAt(), earliest(this.#operations.values()), ...waits);
   }
 
+  /** Brings a node that has just connected up to date with the operations and surveys in progress. */
   #connect(node: string): void {
     for (const operation of this.#operations.values()) operation.syncSector(node);
     for (const [query, { asked, answers }] of this.#surveys) {
