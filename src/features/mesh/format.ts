@@ -1,6 +1,8 @@
 /**
  * Formats the output of the commands for a running mesh: the status panel, operation results, jobs, conflicts and incidents. It
- * only formats figures that are computed elsewhere. T is an operation's target time, at which its agents commit.
+ * only formats figures that are computed elsewhere. T is an operation's target time, at which its agents commit. A job is
+ * long-running work for a program or a person. A conflict is an agent's report that a message contradicts what it knows. A `Line`
+ * is one line of output with a `tone` that selects its style.
  */
 import type { mesh } from '../../core/contracts/index.ts';
 import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
@@ -14,7 +16,7 @@ import { formatDuration } from '../../core/kernel/duration.ts';
 
 export type { Line };
 
-/** Shown with every figure of a mesh whose agents run no module. */
+/** Shown with every figure of a mesh whose agents only simulate work instead of running a user's module. */
 export const SYNTHETIC = 'synthetic agents: they run none of your code, so these figures measure only Skein';
 
 /** The most items that are listed individually. The rest are given as a count. */
@@ -26,6 +28,7 @@ const percent = (part: number, of: number): string =>
   of === 0 ? '0 %' : part === of ? '100 %' : `${(Math.floor((1_000 * part) / of) / 10).toFixed(1)} %`;
 export const pluralize = (value: number, one: string, more = `${one}s`): string => `${count(value)} ${value === 1 ? one : more}`;
 
+/** Builds the reply to a rejected command. `next` tells the user what to do instead. */
 export function refused(text: string, next: string): MeshCommandReply {
   return { ok: false, says: [{ text, tone: 'alarm' }], next };
 }
@@ -116,6 +119,7 @@ export function escalatedText({ escalated }: Escalated, now: number): readonly s
   if (escalated === null) return [];
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
   const first = `${pluralize(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
+  // A critical conflict's deadline is 1 ms after it was recorded.
   const late = due <= at + 1 ? 'needs immediate action' : `overdue for ${formatDuration(now - due)}`;
   return [
     `${first}, ${late}, open for ${formatDuration(now - at)}: ${type}, ${expected} vs. ${received}`,
@@ -130,7 +134,10 @@ export function escalatedLines(status: Escalated, now: number): readonly Line[] 
   }));
 }
 
-/** Returns the command that resolves a conflict. A hash mismatch needs a reload, and all others need an operator's decision. */
+/**
+ * Returns the command that resolves a conflict. A hash mismatch (the agent's broadcast history differs from its peers') needs a
+ * reload, and all other types need an operator's decision.
+ */
 export function resolveCommand({ id, agent, type }: Pick<ConflictRecord, 'id' | 'agent' | 'type'>): string {
   return type === 'HASH_MISMATCH' ? `skein heal agent/${agent}` : `skein mesh resolve ${id} "who is right, and why"`;
 }
@@ -143,6 +150,7 @@ export function askedLines(asked: readonly Job[]): readonly Line[] {
   }));
 }
 
+/** Describes the mesh's load, and lists the work that agents have in progress. */
 export function activityLines(
   { rootLagP99Ms, hosts, memoryBytes, acknowledged, shed }: MeshFigures,
   inHand: readonly WorkInProgress[],
@@ -159,6 +167,10 @@ export function activityLines(
   ];
 }
 
+/**
+ * Describes how many agents received an operation. `picture` has the timing details of its last phase, and `timed` is false if
+ * the operation had no T.
+ */
 export function arrivalLines({ result, picture, timed }: Told): readonly Line[] {
   if (picture === null) return [];
   const invited = sum(result, (phase) => phase.invited);
@@ -207,7 +219,10 @@ export function behindLines(behind: number): readonly Line[] {
   ];
 }
 
-/** Reports how many broadcasts are replayed to restarted agents, and how many are too old for that. */
+/**
+ * Reports how many broadcasts are replayed to restarted agents (`kept`), and how many are too old for that (`leftOut`). `behind`
+ * is the number of agents that have missed broadcasts.
+ */
 export function replayLines({
   said: { kept, leftOut },
   behind,

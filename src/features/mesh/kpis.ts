@@ -1,7 +1,7 @@
 /**
  * Computes a mesh's key performance indicators and compares them with their targets. Most come from the ledger, which has one
- * entry per operation with the numbers of agents that were invited, ready, in conflict, and committed within the window around
- * the target time T. A KPI without data is reported as unknown, never as met.
+ * entry per operation. The entry has the numbers of agents that were invited, were ready, rejected the operation (`conflict`),
+ * and committed within the window around the target time T. A KPI without data is reported as unknown, never as met.
  */
 import type { Accuracy, Calibration, Job, AvailabilityReport } from './core/index.ts';
 import type { Cost } from './root-cost.ts';
@@ -11,11 +11,13 @@ export interface OperationEntry {
   readonly operation: string;
   readonly at: number;
   readonly status: string;
+  /** The duration of the operation in milliseconds. */
   readonly took: number;
   readonly invited: number;
   readonly ready: number;
   readonly committed: number;
   readonly conflict: number;
+  /** The number of additional instructions sent to standby agents, which fill in for slow or failed ones. */
   readonly extra: number;
   /** The clusters in which some agent did not commit in the window. */
   readonly clusters: readonly (readonly [cluster: number, invited: number, committed: number])[];
@@ -28,11 +30,14 @@ export interface OperationEntry {
   /** The milliseconds from the request to T. `held` is the mean time that a prepared agent waited for T. */
   readonly lead: number;
   readonly held: number;
-  /** True if the caller chose T, or the operation waited for a user's module. */
+  /** True if the mesh did not predict T: either the caller chose it, or the operation waited for a user's module. */
   readonly given: boolean;
   /** The number of phases, each with its own T. Absent in older entries. */
   readonly phases?: number;
-  /** The operation's cost at the root. Absent in older entries. */
+  /**
+   * The root's cost: the bytes that it sent (`said`), and the CPU microseconds (`planned`) to plan `sends` messages. Absent in
+   * older entries.
+   */
   readonly cost?: Cost;
 }
 
@@ -54,6 +59,7 @@ export interface Kpis {
   readonly weakest: readonly { readonly cluster: number; readonly invited: number; readonly committed: number }[];
 }
 
+/** Display names by KPI name. The names themselves are stable identifiers, so they cannot be reworded. */
 const LABELS: Readonly<Record<string, string>> = {
   'agents ready at T, over invited': 'invited agents that committed on time',
   'asked and never heard': 'agents that never responded',
@@ -70,12 +76,12 @@ const LABELS: Readonly<Record<string, string>> = {
   'sector back after an outage, longest': 'longest sector outage',
 };
 
-/** The share of the agents from which an operation counts as mesh-wide. */
+/** An operation counts as mesh-wide if it invited at least this share of the agents. */
 const MESH_WIDE = 0.5;
 const CHRONIC_MIN = 20;
-/** The sends needed to estimate planning time, because a thread's CPU clock only has millisecond resolution. */
+/** The number of planned sends needed to estimate planning time, because a thread's CPU clock only has millisecond resolution. */
 const PLANNED_MIN = 100_000;
-/** The predictions needed per class, so that neither chance nor the start-up measurements dominate its calibration. */
+/** The predictions needed per agent class, so that neither chance nor the start-up measurements dominate its calibration. */
 const PREDICTIONS_MIN = 20_000;
 /** The uptime needed to judge availability. In 15 minutes, a single bad second would use up the 0.1 % allowance. */
 const SERVED_MS_MIN = 3_600_000;
@@ -229,6 +235,11 @@ function atMost(name: string, value: number | null, most: number, unit: string, 
   return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= most };
 }
 
+/**
+ * The accuracy of the latency predictions. `near` is the share of class A (edge) agents within 50 ms of their prediction.
+ * `coldStart` is the number of observations after which 95 % of an agent's predictions hold, and `recovery` is the longest run of
+ * rounds with more late agents than planned.
+ */
 function predictionKpis({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
   const [name, target] = ['class A within 50 ms of its prediction', '>= 98 %'];
   return [
@@ -240,7 +251,10 @@ function predictionKpis({ near, coldStart, recovery }: Accuracy): readonly Kpi[]
   ];
 }
 
-/** The root's CPU time and traffic. Only mesh-wide operations count, because their cost does not depend on a list of targets. */
+/**
+ * The root's CPU time and traffic. Only mesh-wide operations count, because the cost of the others depends on their list of
+ * targets.
+ */
 function rootCosts(meshWide: readonly OperationEntry[]): readonly Kpi[] {
   const costs = meshWide.flatMap(({ cost }) => (cost === undefined ? [] : [cost]));
   const sentBytes = costs.map((cost) => cost.said).toSorted((a, b) => a - b)[Math.floor(0.95 * costs.length)] ?? null;

@@ -1,6 +1,11 @@
 /**
  * The public API of a mesh running in this process: thousands of numbered agents in worker threads, grouped into clusters and
  * sectors, that commit operations at a common target time. It validates arguments and delegates to the modules in `live/`.
+ *
+ * Agents run the user's `work` module, or only simulate work. Each has a latency class from A to F, where F is people. Work for
+ * an external program or a person is a "job". An agent's "context" is a hash of the broadcasts that it has received, and a
+ * "conflict" is a mismatch between a message and what an agent knows. In `MeshParts`, `root` is the host of the mesh's actors,
+ * `hosts` are the agents' threads, `places` is the topology, and `picture` is the live monitoring data.
  */
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
@@ -57,7 +62,9 @@ export type {
 
 const LAG_SAMPLE_MS = 5;
 const MOMENTS_MAX = 6;
-/** After this many rounds an agent's own measurements outweigh the defaults of its class. */
+/**
+ * The rounds of latency measurement at start-up. After this many, an agent's own measurements outweigh the defaults of its class.
+ */
 const WARM_UP_ROUNDS = 5;
 const ROUNDS_MAX = 1_000_000;
 
@@ -118,8 +125,8 @@ export class LiveMesh {
   }
 
   /**
-   * Sends a message to all agents and counts those that processed it. A `work` module's default export runs on receipt, and
-   * its `commit` at the target time. Agents that miss it get it later, unless `options.where` was set.
+   * Sends a message to all agents and counts those that processed it. A `work` module's default export runs on receipt, and its
+   * `commit` at the target time. Agents that miss the message get it later, unless `options.where` was set.
    * @throws If the mesh is closed, or reports no result within a minute after the target time.
    */
   async broadcast(text: string, options: AskOptions = {}): Promise<Told> {
@@ -175,7 +182,7 @@ export class LiveMesh {
     return this.#jobs.askPerson(text, capability, minutes);
   }
 
-  /** Notifies everyone on call; one answer closes the job. */
+  /** Sends an alert to everyone on call, as a job that the first answer closes. Returns the job, or why it was rejected. */
   async alarm(detail: string): Promise<Job | string> {
     checkArgument('mesh.alarm', 'detail', detail, is.string);
     return this.#jobs.alarm(detail);
@@ -244,7 +251,10 @@ export class LiveMesh {
     return this.#parts.programs;
   }
 
-  /** Delivers missed broadcasts, in order and before any new one. Agents in `healed` with an unknown context start over. */
+  /**
+   * Delivers missed broadcasts, in order and before any new one. An agent in `healed` whose context matches no known point in the
+   * broadcast history receives all retained broadcasts again.
+   */
   catchUp(healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     checkArgument('mesh.catchUp', 'healed', healed, anAgentList);
     return this.#broadcaster.catchUp(healed);
@@ -270,7 +280,7 @@ export class LiveMesh {
     this.#broadcaster.recall();
   }
 
-  /** What each agent has received, as it is saved. */
+  /** Which broadcasts each agent has received, in the form in which that is saved. */
   snapshot(): AgentSnapshot {
     return this.#broadcaster.snapshot();
   }
@@ -302,7 +312,7 @@ export class LiveMesh {
     return untilAllReported(() => this.status(), this.#parts.places);
   }
 
-  /** Resolves when measurements are available for routing, or after five seconds. */
+  /** Resolves when the agents have been measured well enough to route work to them, or after five seconds. */
   settled(): Promise<void> {
     return untilRoutable((question) => this.#ask<RouteResult>(question));
   }
@@ -325,7 +335,7 @@ export class LiveMesh {
     return buildMoment(name, this.picture.bytes(), places);
   }
 
-  /** Takes a snapshot like `moment`, and keeps it for the report. The last six are kept. */
+  /** Takes a snapshot like `moment`, and keeps it for the HTML report. The last six are kept. */
   remember(name: string): Moment {
     const moment = this.moment(name);
     this.#moments.push(moment);
@@ -385,13 +395,16 @@ export class LiveMesh {
     return computeKpis({ ...this.ledger(), service, accuracy, calibration, clockBoundsMs, jobs });
   }
 
-  /** Measures every agent's latency with this many rounds of the question `measure`. A `work` module is called. */
+  /**
+   * Measures every agent's latency by asking it the question `measure` this many times. If there is a `work` module, it is
+   * called.
+   */
   async measure(rounds: number): Promise<number> {
     checkArgument('mesh.measure', 'rounds', rounds, is.integer(0, ROUNDS_MAX));
     return this.#measure(rounds, 'called');
   }
 
-  /** Like `measure`, but measures only the path to each agent, and calls no user code. */
+  /** Like the method `measure`, but measures only the message delay to each agent, and calls no user code. */
   async measurePaths(rounds: number): Promise<number> {
     checkArgument('mesh.measurePaths', 'rounds', rounds, is.integer(0, ROUNDS_MAX));
     return this.#measure(rounds, 'skipped');
@@ -399,7 +412,7 @@ export class LiveMesh {
 
   async #measure(rounds: number, module: 'called' | 'skipped'): Promise<number> {
     await measureAgents(this.#operations, this.#parts.places, rounds, this.synthetic ? null : module);
-    // Being late before the first measurement is not a failure, so reset the breakers.
+    // Agents that were late only because they had not been measured yet may have opened circuit breakers, so reset those.
     await this.operate({ action: 'reset', target: 'mesh' });
     return rounds;
   }
@@ -420,7 +433,8 @@ export class LiveMesh {
     checkArgument('mesh.operate', 'said', request, is.object);
     const isThaw = request.action === 'thaw';
     const done = this.#operate(request);
-    // Queue the catch-up now, so that a broadcast issued during the thaw comes after it.
+    // Agents that were frozen may have missed broadcasts. Queue their catch-up now, so that it precedes any broadcast issued
+    // during the thaw.
     if (isThaw) await this.#broadcaster.afterThaw(done);
     return done;
   }
@@ -452,8 +466,8 @@ export class LiveMesh {
   }
 
   /**
-   * For benchmarks: sends `count` individual agent messages, at `perSecond` or as fast as possible (0). The mix `answers`
-   * is only validated; other mixes are also delivered to the coordinator.
+   * For benchmarks: sends `count` individual agent messages, at `perSecond` or as fast as possible (0). `mix` selects the kinds
+   * of message. Those of the mix `answers` are only validated; the other mixes are also delivered to the coordinator.
    */
   async traffic(mix: Mix, count: number, perSecond = 0): Promise<Traffic> {
     checkArgument('mesh.traffic', 'mix', mix, is.oneOf('answers', 'steady', 'burst'));
@@ -544,7 +558,9 @@ export class LiveMesh {
     return this.#parts.root.alerts;
   }
 
-  /** What `heal` would do now: agents to restart, quarantined agents to reload, and breakers to close. */
+  /**
+   * Counts what healing the target would do now: agents to restart, quarantined agents to reload, and circuit breakers to close.
+   */
   async ills(target: string): Promise<{ readonly restart: number; readonly reload: number; readonly breakers: number }> {
     checkArgument('mesh.ills', 'target', target, is.string);
     return this.#ask({ ask: 'plan', operate: { action: 'heal', target, by: 'operator' }, now: Date.now() });

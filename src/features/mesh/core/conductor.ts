@@ -114,7 +114,7 @@ interface PhaseState {
   wakes: Millis;
   /** When the current stage ends and its tallies are evaluated. */
   due: Millis;
-  /** Whether `due` has been extended because the timer fired late. That happens at most once. */
+  /** Whether the phase has had its one extra wait for tallies, which allows for a timer that fired late. */
   isExcused: boolean;
   /** The number of commits that was predicted at the last decision. */
   forecast: number;
@@ -324,7 +324,7 @@ export class Conductor {
       case 'decide':
         return this.#decide(run, current, now, out);
       case 'gather': {
-        // `heardAt` is when the last commit report should arrive. A coordinator moves it back when it asks its hosts again for
+        // `heardAt` is when the last commit report should arrive. A coordinator postpones it when it asks its hosts again for
         // missing reports, so wait until then.
         const heardAt = sumTallies(current).heardAt + 2 * this.#view.places.treeMs;
         if (heardAt > current.due && now < heardAt) {
@@ -410,6 +410,7 @@ export class Conductor {
     const hasNoDeadline = begin.target === undefined && begin.timeout_ms === undefined;
     const most = hasNoDeadline ? Math.max(timeoutMs, LEVEL_MS_MAX) + this.#planningMs(rule.where, begin) : timeoutMs;
     const { timing, hedge } = begin;
+    // T is the caller's choice or a prediction. With `at-once` it marks the start, and with `decided-open` it is this deadline.
     const deadline = now + rule.timeoutMs + 2 * this.#decisionLead(rule);
     const target =
       begin.target ??

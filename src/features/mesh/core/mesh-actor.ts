@@ -1,14 +1,17 @@
 /**
  * The `mesh` actor of a numbered mesh, in which thousands of agents commit operations at one target time. On one host it is the
- * root (also called the orchestrator). On others it is the coordinator of a region, a set of sectors of agents. On a single
- * machine it is both.
+ * root (also called the orchestrator). On other hosts it is the coordinator of a region, a set of sectors of agents. On a single
+ * machine it is both. It passes most messages to two parts: the `Conductor` drives operations, and the `Coordinator` manages the
+ * region's agents.
  *
- * It owns the mesh-wide state: the degradation mode, frozen targets, added agents, and which senders may make which requests. A
- * coordinator that loses the root keeps working and rejects only operations beyond its own sectors. Its messages wait in its
- * outbox until a root is back.
+ * The actor itself owns the mesh-wide state: the degradation mode (which restricts operations as agents are lost), frozen
+ * targets, added agents ("growth"), and which senders may make which requests. A coordinator that loses the root keeps working
+ * and rejects only operations beyond its own sectors. Its messages wait in its outbox until a root is back.
  *
- * Besides the tables of its parts, it stores `frozen`, `growth`, `home` (moved clusters), `day`, `result` (recent operations) and
- * `backup`. Modes and summaries are not stored. A "pulse" is the root's heartbeat and a "beat" is a coordinator's.
+ * Besides the tables of its parts, it stores `frozen`, `growth`, `home` (the hosts of moved clusters), `day` (daily
+ * availability), `result` (recent operations) and `backup`. The mode and the regions' reports are not stored. A "pulse" is the
+ * root's heartbeat and a "beat" is a coordinator's. An agent's "lead" is its impedance, and a "sketch" is a compact histogram of
+ * leads.
  *
  *   root ── pulse, instruct, turn, operate ──▶ coordinators ── beat, prepare, retime, restore ──▶ hosts of agents
  *        ◀── tally, state, escalated ─────────             ◀── prepared, committed, state, conflict ──
@@ -37,6 +40,7 @@ import { Availability, type AvailabilityReport } from './availability.ts';
 
 const PULSE_MS = 1_000;
 const LATE_MS = 250;
+/** The root or a coordinator counts as lost after this long without a heartbeat or report. */
 const SILENT_MS = 3_500;
 const HEALTHY_SHARE = 0.95;
 const RESULTS_KEPT = 256;
@@ -90,6 +94,7 @@ export interface MeshStatus {
   readonly healthySectors: number;
   readonly meanImpedanceMs: number;
   readonly conflictsHour: number;
+  /** The number of agents that are over twice as slow as usual. `unstable` counts those whose latency is unpredictable. */
   readonly anomalies: number;
   readonly unstable: number;
   readonly mode: Mode;
@@ -99,6 +104,7 @@ export interface MeshStatus {
   readonly excluded: readonly string[];
   readonly openSectors: readonly number[];
   readonly openClusters: number;
+  /** When the last operation that addressed more than half of the agents finished. */
   readonly lastCascadeAt: Millis | null;
   readonly underWay: Conductor['underWay'];
   /**
@@ -108,7 +114,7 @@ export interface MeshStatus {
   readonly aloneSince: Millis | null;
   /** The number of open conflicts that are critical or overdue, and the most urgent one. Null if there are none. */
   readonly escalated: mesh.Urgent | null;
-  /** The uptime in the last month, and the part of it with at least 95 % of the agents. */
+  /** The uptime in the last month (`upMs`), and the part of it in which at least 95 % of the agents were running (`fullMs`). */
   readonly served: { readonly upMs: number; readonly fullMs: number };
 }
 
@@ -127,6 +133,7 @@ export interface SectorStatus {
     readonly active: number;
     readonly members: number;
     readonly breaker: string;
+    /** Whether its latency estimates are frozen, because its agents' latencies shifted together. */
     readonly isFrozen: boolean;
     /** The 95th percentile of its agents' predicted latency. */
     readonly p95Ms: number;
@@ -142,9 +149,11 @@ export interface AgentStatus extends AgentRow {
   readonly clock: ClockEstimate;
   readonly anomalies: readonly Anomaly[];
   readonly skills: readonly Need[];
+  /** Since when the agent has been down, or null if it is not known to be down. */
   readonly goneSince: Millis | null;
 }
 
+/** How well a class's latency predictions held. `covered` is the share that held, which should be close to the quantile `tau`. */
 export interface Calibration {
   readonly agentClass: string;
   readonly tau: number;
@@ -169,6 +178,7 @@ export type MeshQueryResult =
   | mesh.Result
   | null;
 
+/** What this actor knows about a region: its coordinator's last report, when that arrived, and the coordinator's clock offset. */
 interface Region {
   state: mesh.RegionState | null;
   /** Latency sketches by sector. They are reported less often than the rest of the state. */
@@ -261,7 +271,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       else if (table === 'backup') this.#backedUpAt = value as Millis;
       else if (table === 'run') this.#conductor.load(value, now, out);
       else if (table !== 'growth') this.#coordinator?.load(table, key, value);
-      if (table === 'measured') out.put(table, key, null); // restored from a backup once; the next start measures again
+      // Measurements come from a restored backup and are used once; the next start measures again.
+      if (table === 'measured') out.put(table, key, null);
     }
     for (const region of this.#regions) region.heardAt = now;
     this.#pulseAt = now;
@@ -278,7 +289,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     if (key === 'pulse') return this.#pulse(context.now, effects);
     if (/^(run|cut|wait)\//.test(key)) return this.#conductor.timer(key, context.now, effects);
     this.#coordinator?.timer(key, context, effects);
-    // The root gets this report as a message. A coordinator that is not the root also applies its own report locally.
+    // The coordinator sends its report to the root as a message. If this actor is not the root, it also applies the report
+    // locally, so that it knows its own region's state without the root.
     if (key === 'report' && !this.#isRoot && this.#coordinator?.state) this.#onRegionReport(this.#coordinator.state, context.now);
   }
 
@@ -442,8 +454,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   }
 
   /**
-   * Returns why the sender may not make this request, or null. An agent needs a capability of the same name for the commands
-   * `decide`, `act` and `record`.
+   * Returns why the sender may not make this request, or null. To start an operation whose command is `decide`, `act` or
+   * `record`, an agent needs the capability with that name. Senders that are not agents are not restricted.
    */
   #permissionError({ verb }: mesh.Begin, source: string): string | null {
     const agent = /^agent:[^/]+\/(\d+)$/.exec(source)?.[1];
@@ -453,6 +465,9 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     return `agent ${agent} lacks the capability \`${verb}\`, so its lead does not forward the request`;
   }
 
+  /**
+   * For a coordinator that is not the root: returns why it cannot run the operation, or null if all targets are in its region.
+   */
   #outOfRegionError({ where = {} }: mesh.Begin, now: Millis): string | null {
     const { topology } = this.#places;
     const own = (sector: number): boolean => this.#places.layout.regions[this.#places.regionOf(sector)] === this.#me;
@@ -636,11 +651,15 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     return healthy;
   }
 
+  /** The number of sectors whose circuit breaker is open, if they are enough to open the mesh's breaker. Otherwise 0. */
   #isolated(): number {
     const open = this.#states().reduce((sum, state) => sum + state.open_sectors.length, 0);
     return isMeshOpen(open, this.#places.topology.shape.sectors) ? open : 0;
   }
 
+  /**
+   * Returns the lead that `share` of the agents stay within, over the given sectors or else the given classes. Null without data.
+   */
   #leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null {
     const sketch = leadSketch();
     const take = (entries: readonly number[] = []): void => {
@@ -695,6 +714,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     };
   }
 
+  /** Returns the most urgent critical or overdue conflict of all regions, with the total number of such conflicts. */
   #escalatedAt(now: Millis): mesh.Urgent | null {
     const own = this.#coordinator;
     const all = this.#regions.flatMap(({ state }, region) => (region === own?.me ? own.escalated(now) : state?.escalated) ?? []);

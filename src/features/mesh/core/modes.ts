@@ -8,8 +8,9 @@ export type Mode = (typeof MODES)[number];
 export interface Restrictions {
   /** The restrictions as text for an operator. */
   readonly says: readonly string[];
-  /** Operations below this priority are rejected. Those that pass but are below `queuesBelow` are queued. */
+  /** Operations below this priority are rejected. Priorities are 0 (background), 1 (normal), 2 (urgent) and 3 (critical). */
   readonly priorityMin: number;
+  /** Operations that are not rejected but are below this priority are queued. */
   readonly queuesBelow: number;
   /** The most agents in one operation. */
   readonly scatterMax: number;
@@ -86,7 +87,10 @@ export interface AdmissionRequest {
 
 export type AdmissionDecision = { readonly ok: true } | { readonly ok: false; readonly waits: boolean; readonly why: string };
 
-/** Decides whether an operation may start in this mode. With `waits`, it is queued and starts when the mesh recovers. */
+/**
+ * Decides whether an operation may start in this mode. If a denial has `waits` set, the operation is queued until the mesh
+ * recovers.
+ */
 export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy }: AdmissionRequest): AdmissionDecision {
   const rule = RESTRICTIONS[mode];
   const deny = (why: string, waits = false): AdmissionDecision => ({

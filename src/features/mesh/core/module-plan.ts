@@ -1,7 +1,7 @@
 /**
  * Plans when the agents of a mesh call the user's module for an operation. The module's duration is not known in advance, so no
- * agent is ever left out as too slow. Each is called at once or, for a two-phase operation, as late as its earlier prepare times
- * allow.
+ * agent is ever left out as too slow. Each agent is called at once or, for a two-phase operation (prepare, then commit), as late
+ * as its earlier prepare times allow.
  */
 import { ABSTAIN, type ArrivalPlan, SEND } from './arrival.ts';
 import { OFFLINE, type Registry } from './registry.ts';
@@ -11,6 +11,7 @@ const COVERED = 0.995;
 const SAFETY = 1.25;
 /** Added to both sides of a ratio, so that scheduling noise on very short prepares does not dominate it. */
 const NOISE_MS = 20;
+/** The weight of a new sample in an agent's usual prepare time. */
 const GAIN = 0.5;
 
 /** How long agents took to prepare, from the sending of the message to the return of `prepare`. */
@@ -38,7 +39,8 @@ export class PrepareTimes {
     return (agent) => {
       const usual = this.#usualMs.get(agent);
       if (usual === undefined) return null;
-      // Until an agent has been measured twice, its duration may be chance, so allow as much as the slowest agents needed.
+      // `ratio` is null until some agent has been measured twice. A single measurement may be fast by chance, so until then allow
+      // as much time as the slowest agents needed.
       return SAFETY * (ratio === null ? Math.max(usual, slowest) : (usual + NOISE_MS) * Math.max(1, ratio));
     };
   }
@@ -58,7 +60,10 @@ class RecentSamples {
   }
 }
 
-/** A plan without standbys, in which every running agent is called after `sendDelay(agent)` milliseconds. */
+/**
+ * Returns a plan without standby agents, in which every running agent is called after `sendDelay(agent)` milliseconds. The plan's
+ * arrays are indexed by slot, the position in `invited`. A slot's `fate` is `SEND`, or `ABSTAIN` if its agent is down.
+ */
 export function planCalls(
   { state }: Registry,
   { now, windowMs, invited }: Pick<ArrivalPlan, 'now' | 'windowMs' | 'invited'>,

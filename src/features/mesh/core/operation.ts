@@ -1,8 +1,14 @@
 /**
  * Tracks the slots of one mesh operation, in which agents prepare and then commit at a target time T. Each invited agent has a
- * slot, and a standby agent may fill it if the first is slow or fails (a "hedge"). The state is one byte of flags per slot. The
- * class sends nothing: inputs carry their time, and methods return what the caller must do. Only the first valid commit of a slot
- * counts.
+ * slot, and a standby agent may fill the slot if the invited agent is slow or fails (a "hedge"). The state is one byte of flags
+ * per slot. The class sends nothing: inputs carry their time, and methods return what the caller must do. Only the first valid
+ * commit of a slot counts.
+ *
+ * The `ArrivalPlan` gives each slot a `fate`:
+ *   `SEND`         Its agent is instructed in time.
+ *   `SUBSTITUTED`  Its agent is down, and the standby takes the slot from the start.
+ *   `LATE_JOIN`    Its agent cannot be ready by T.
+ *   `ABSTAIN`      Its agent is down and has no standby.
  */
 import { ABSTAIN, type ArrivalPlan, sortSlotsByTime, LATE_JOIN, SEND, SUBSTITUTED, hedgeWinner } from './arrival.ts';
 import { type BeforeT, decideBeforeT, QUORUM, type QuorumRule, type Tally, type Verdict } from './quorum.ts';
@@ -16,7 +22,8 @@ const COMMITTED = 16;
 const VOID = 32;
 const STOPPED = 64;
 /**
- * A slot's status before T. `TRANSIT`: a reply is pending. `STUCK`: it has a conflict and no standby. `OUT`: not expected by T.
+ * A slot's status before T. `TRANSIT`: a reply is pending. `STUCK`: its agent reported a conflict (it rejected the operation),
+ * and no standby is instructed. `OUT`: it is not expected to be ready by T.
  */
 const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
 
@@ -61,7 +68,10 @@ export class Operation {
     return true;
   }
 
-  /** Records that an agent reported a conflict. Returns the slot if its standby must be instructed, which happens at once. */
+  /**
+   * Records that an agent reported a conflict. Returns `[slot]` if the caller must now instruct the slot's standby, otherwise
+   * `[]`.
+   */
   refused(slot: number, agent: number): readonly number[] {
     if (this.#roleBit(slot, agent) !== PREPARED || (this.#state[slot]! & (PREPARED | CONFLICT)) !== 0) return [];
     this.#mark(slot, CONFLICT);
@@ -152,7 +162,7 @@ export class Operation {
     this.isAborted = true;
   }
 
-  /** If both the agent and its standby are prepared, returns the one that must stand down. Otherwise returns -1. */
+  /** If both the agent and its standby are prepared, returns the one that must not commit. Otherwise returns -1. */
   hedgeLoser(slot: number): number {
     const both = PREPARED | STANDBY_PREPARED;
     if ((this.#state[slot]! & both) !== both) return -1;
@@ -173,6 +183,7 @@ export class Operation {
     if ((this.#state[slot]! & COMMITTED) !== 0 || this.hedgeLoser(slot) === agent) return 'already-committed';
     this.#mark(slot, COMMITTED);
     const isInWindow = boundMs <= this.plan.windowMs && Math.abs(at - this.target) <= this.plan.windowMs;
+    // A `VOID` slot is already counted in `outside`, so it is not counted there again.
     if (isInWindow || (this.#state[slot]! & VOID) === 0) this.#counts[isInWindow ? 'committed' : 'outside'] += 1;
     if (!isInWindow) return boundMs > this.plan.windowMs ? 'clock-too-wide' : 'outside-the-window';
     return 'counted';
@@ -195,6 +206,7 @@ export class Operation {
     return this.#counts;
   }
 
+  /** Decides shortly before T whether to go ahead, postpone T (`SLIDE`) or abort, and applies that decision. */
   decide(at: Omit<BeforeT, 'target' | 'slides'>, rule: QuorumRule = QUORUM): Verdict {
     const verdict = decideBeforeT(this.tally(), { ...at, target: this.target, slides: this.epoch }, rule);
     if (verdict.decision === 'SLIDE') this.slide(verdict.to, this.epoch + 1);
@@ -222,12 +234,13 @@ export class Operation {
     return (this.#state[slot]! & (CONFLICT | STANDBY_INSTRUCTED)) === CONFLICT ? STUCK : TRANSIT;
   }
 
+  /** Returns the flag that this agent sets in the slot when it is prepared, or 0 if the agent has no role in the slot. */
   #roleBit(slot: number, agent: number): number {
     const { invited, standby, fate } = this.plan;
     if (slot < 0 || slot >= invited.length || fate[slot] === ABSTAIN) return 0;
     if (fate[slot] !== SUBSTITUTED && agent === invited[slot]) return PREPARED;
     if (agent === -1 || agent !== standby[slot]) return 0;
-    // A substitute takes the agent's own role from the start. A standby has a role only once it has been instructed.
+    // A substitute has the invited agent's role from the start. An ordinary standby has a role only once it has been instructed.
     if (fate[slot] === SUBSTITUTED) return PREPARED;
     return (this.#state[slot]! & STANDBY_INSTRUCTED) === 0 ? 0 : STANDBY_PREPARED;
   }

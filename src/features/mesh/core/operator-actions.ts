@@ -1,6 +1,11 @@
 /**
- * Plans and applies an operator's actions to the agents of one mesh coordinator (its region): heal, calibrate, isolate, reset,
- * exclude, route around and resolve.
+ * Plans and applies an operator's actions to the agents of one mesh coordinator (its region):
+ *   heal              restarts offline agents, reloads quarantined ones and closes circuit breakers
+ *   calibrate         resumes latency learning for clusters whose estimates were frozen after a suspicious shift
+ *   isolate, reset    open or close the circuit breaker of a cluster or sector
+ *   exclude, include  take a capability away from a class of agents, or give it back
+ *   route-around      quarantines agents, so that they get no work
+ *   resolve           closes a conflict in the conflict log
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -11,7 +16,9 @@ import type { Capabilities } from './capabilities.ts';
 import type { Restores } from './restores.ts';
 import type { ConflictHandler } from './conflict-handler.ts';
 
-/** The `by` of a request to quarantine an agent whose module failed outside a call. */
+/**
+ * The value of a request's `by` field when the system, not an operator, quarantines an agent whose module threw outside a call.
+ */
 export const MODULE_FAULT = 'module-fault';
 
 export class OperatorActions {
@@ -56,6 +63,7 @@ export class OperatorActions {
     }
   }
 
+  /** Applies the action, and returns the same counts as `plan`. */
   operate(request: mesh.Operate, now: number, out: Effects): Readonly<Record<string, number>> {
     const planned = this.plan(request, now);
     const { action, target, capability, note, by } = request;
@@ -70,7 +78,7 @@ export class OperatorActions {
       case 'heal': {
         const isTarget = new Set(agents);
         this.#region.recovery.retryNow(now, (agent) => isTarget.has(agent));
-        out.timer('look', now); // includes agents lost since the last scan
+        out.timer('look', now); // scan for lost agents now, to include those lost since the last scan
         const reloaded = agents.filter((agent) => this.#region.quarantined.has(agent));
         this.#restores.request(reloaded, true, now, out);
         closeBreakers();

@@ -1,7 +1,7 @@
 /**
- * The placement of a numbered mesh: which hosts run the root (the orchestrator), the regional coordinators and the agents.
- * Sectors are assigned to coordinators, and clusters of agents to hosts, round-robin. Clusters that were moved since are tracked
- * as exceptions. It knows nothing about health.
+ * The placement of a numbered mesh: which hosts run the root (the orchestrator), the coordinators and the agents. Sectors are
+ * assigned round-robin to coordinators, and a coordinator's sectors are its "region". Clusters are assigned round-robin to hosts,
+ * and clusters that were moved since are tracked as exceptions. It knows nothing about health.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { Need } from '../../../core/structures/index.ts';
@@ -21,8 +21,8 @@ export interface MeshLayout {
   /** The time that a message takes from the root to every agent's host, at p99.9. */
   readonly treeMs?: number;
   /**
-   * The expected latencies of each agent class before any measurement, in milliseconds. The default is the priors in
-   * `classes.ts`.
+   * The expected delivery delay (`forwardMs`) and work time (`serviceMs`) of each agent class before any measurement. The default
+   * is the priors in `classes.ts`.
    */
   readonly expected?: { readonly forwardMs: readonly number[]; readonly serviceMs: readonly number[] };
   /** The capabilities of each agent class. The default is `SKILLS`. */
@@ -34,7 +34,7 @@ const BEAT_MS = 1_000;
 const REMOTE_BEAT_MS = 5_000;
 
 const capabilities = (...names: string[]): readonly Need[] => names.map((capability) => ({ capability }));
-/** The default capabilities of each class. */
+/** The default capabilities of the agent classes A to F: edge, serverless, persistent, GPU, local and human. */
 export const SKILLS: readonly (readonly Need[])[] = [
   capabilities('routing', 'transform', 'cache'),
   capabilities('api', 'database', 'integration'),

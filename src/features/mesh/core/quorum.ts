@@ -1,7 +1,8 @@
 /**
- * Quorum decisions for a mesh operation, in which agents prepare and then commit at a target time T. An agent is ready, in
- * conflict, or in transit (no reply yet). A quorum needs enough ready agents and not too many of the other two. Shares are always
- * taken over all invited agents, including late and abstaining ones, so that leaving out slow agents never helps.
+ * Quorum decisions for a mesh operation, in which agents prepare and then commit at a target time T. An agent has one of three
+ * states (hence "trinary"): ready, in conflict (it rejected the operation), or in transit (no reply yet). A quorum needs enough
+ * ready agents and not too many in the other two states. Shares are always taken over all invited agents, including those that
+ * are too slow or down, so that leaving out slow agents never helps.
  */
 import { assert } from '../../../core/kernel/index.ts';
 
@@ -13,6 +14,7 @@ export interface Tally {
   readonly transit: number;
 }
 
+/** Limits as shares of the invited agents, from 0 to 1. */
 export interface QuorumRule {
   readonly readyMin: number;
   readonly conflictMax: number;
@@ -53,6 +55,7 @@ export interface BeforeT {
   /** The time that a broadcast takes to reach every agent (p99.9). `boundMs` is the widest reported clock error bound. */
   readonly treeMs: number;
   readonly boundMs: number;
+  /** How often T has been postponed so far. */
   readonly slides: number;
   readonly slidesMax: number;
   /** When the agents in transit are predicted to be ready. */
@@ -67,7 +70,7 @@ export type Verdict =
 /**
  * Decides shortly before T whether to go ahead (GO, which needs no message), postpone T (SLIDE) or ABORT. T is postponed only
  * while the change can still reach every agent before T; otherwise some would commit at the old T and some at the new one. If an
- * ABORT arrives too late, the commits of that epoch are not counted.
+ * ABORT reaches agents too late, their commits are not counted.
  */
 export function decideBeforeT(tally: Tally, at: BeforeT, rule: QuorumRule = QUORUM): Verdict {
   const quorum = trinaryQuorum(tally, rule);

@@ -50,14 +50,17 @@ const INCIDENTS_MS = 7 * DAY_MS;
 const HOUR_MS = 3_600_000;
 const DAY_HOURS = 24;
 /**
- * Failures are cascading if their count grows by the factor `CASCADE_GROWTH` twice in three consecutive spans, and the last span has at
- * least `CASCADE_MIN`.
+ * New failures are counted in consecutive spans of this length. They are cascading if the count grows by the factor
+ * `CASCADE_GROWTH` twice in a row, and the last span has at least `CASCADE_MIN` failures.
  */
 const SPAN_MS = 5_000;
 const CASCADE_GROWTH = 1.5;
 const CASCADE_MIN = 20;
 
-/** `at` is when the next restart is due or, while `asked` is true, when it was requested. */
+/**
+ * The restart state of an agent that has been lost `since` that time. While `asked` is true, a restart request is unanswered and
+ * `at` is when it was sent. Otherwise `at` is when the next restart is due.
+ */
 interface Ticket {
   readonly since: number;
   tries: number;
@@ -175,6 +178,7 @@ export class Recovery {
     return { agents, escalate };
   }
 
+  /** Records that a requested restart failed, and schedules the next try. */
   failed(agent: number, now: number, random: Random): void {
     const ticket = this.#tickets.get(agent);
     if (ticket === undefined || !ticket.asked) return;

@@ -12,6 +12,7 @@ import { type Incident, Recovery } from './recovery.ts';
 import { Registry } from './registry.ts';
 import { Outages } from './availability.ts';
 
+/** The interval of the coordinator's heartbeat. */
 export const BEAT_MS = 1_000;
 const JOINED_MS = 10_000;
 
@@ -23,11 +24,12 @@ export class Region {
   readonly conflicts: ConflictLog = new ConflictLog();
   readonly recovery: Recovery = new Recovery();
   readonly outages: Outages = new Outages();
+  /** The number of this region and its coordinator. */
   readonly me: number;
   readonly quarantined: Set<number> = new Set();
   /** The region's agents. Hot loops index this array, because an iterator costs ten times as much. */
   agents: Uint32Array = new Uint32Array(0);
-  /** Agents from this number on joined last, and have until `newUntil` to send their first heartbeat. */
+  /** Agents from this number on were added most recently, and have until `#newUntil` to send their first heartbeat. */
   #newFrom = 0;
   #newUntil = Infinity;
   #lastId = 0;
@@ -40,7 +42,7 @@ export class Region {
     this.breakers = new Breakers(places.topology);
   }
 
-  /** Gives the agents from `first` on time to send their first heartbeat. */
+  /** Starts the grace period in which the agents numbered `first` and above may send their first heartbeat. */
   expectFrom(first: number, now: number): void {
     this.#newFrom = first;
     this.#newUntil = now + JOINED_MS;
@@ -79,11 +81,12 @@ export class Region {
     this.registry.setState(agent, 'offline'); // until its host reports it alive
   }
 
-  /** One sequence for incidents, conflicts and restores. */
+  /** Returns the next number of the one sequence that incidents, conflicts and restart requests share. */
   nextId(): number {
     return (this.#lastId += 1);
   }
 
+  /** Logs a failure and the response to it (`done`). Unless `escalated` is false, it is also escalated to the mesh's root. */
   reportIncident(incident: Omit<Incident, 'at' | 'escalated' | 'isolates'> & Partial<Incident>, now: number, out: Effects): void {
     const { failure, where, done, escalated = true, isolates = false } = incident;
     const number = this.nextId();

@@ -3,7 +3,9 @@
  * and `Estimator` writes its estimates into the same table.
  *
  * Each column is a typed array indexed by agent number, which takes about 150 bytes per agent and no objects. An agent's
- * "impedance" or "lead" is the predicted time that it needs to be ready, and its score maps that time to 0..1000.
+ * "impedance" or "lead" is the predicted time that it needs to be ready, and its score maps that time to 0..1000. Its latency has
+ * three measured parts: delivery (`forwardMs`), work (`serviceMs`) and the return of its report (`reverseMs`). Until they are
+ * measured, the defaults ("priors") of the agent's latency class apply.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import {
@@ -26,7 +28,7 @@ export const ROUTABLE_UP_TO = 500;
 /** After this many observations, an agent's own measurements outweigh the priors of its class. */
 export const SETTLED_AFTER = 5;
 
-const SPANS = 6; // ten-minute spans, which cover the last hour
+const SPANS = 6; // reliability is counted in six ten-minute spans, which cover the last hour
 const SPAN_MS = 600_000;
 const LEFT_OUT = 65_535; // a cost above every score, which excludes an agent from routing
 /**
@@ -49,11 +51,12 @@ export interface AgentRow {
   readonly wakeLateMs: number;
   readonly heardAt: number;
   readonly context: number;
-  /** The lead that the agent needs, in ms, at the quantile of the last refresh. */
+  /** The lead that the agent needs in milliseconds, as `Estimator.refresh` last computed it. */
   readonly impedanceMs: number;
   readonly impedanceScore: number;
   /** Its success rate in the last hour, or null if it had no requests. */
   readonly reliability: number | null;
+  /** How much its latency varies; see `agentInstability`. */
   readonly instability: number;
   readonly state: Health;
   readonly observations: number;
@@ -80,9 +83,10 @@ export class Registry {
   usualMs: Float32Array = new Float32Array(0);
   score: Uint16Array = new Uint16Array(0);
   queueDepth: Uint16Array = new Uint16Array(0);
+  /** When `queueDepth` was measured. `heardAt` is the time of the last heartbeat. Both are -Infinity until then. */
   queueAt: Float64Array = new Float64Array(0);
   heardAt: Float64Array = new Float64Array(0);
-  /** The first 32 bits of the hash of the agent's context, or 0 if none was reported. */
+  /** A 32-bit hash of the broadcasts that the agent has received, or 0 if none was reported. */
   context: Uint32Array = new Uint32Array(0);
   /** Three values per agent: the 0.1, 0.5 and 0.9 quantiles of log(measured / predicted). */
   residual: Float32Array = new Float32Array(0);
@@ -186,7 +190,8 @@ export class Registry {
   setImpedance(agent: number, leadMs: number): void {
     this.impedanceMs[agent] = leadMs;
     const usual = this.usualMs[agent]!;
-    const isNew = this.observations[agent]! < SETTLED_AFTER; // a prior is no baseline for spikes
+    // A lead that still rests on the class's priors is no baseline for detecting spikes.
+    const isNew = this.observations[agent]! < SETTLED_AFTER;
     this.usualMs[agent] = isNew ? leadMs : usual + 0.02 * (Math.min(leadMs, 2 * usual) - usual);
     const score = impedanceScore(leadMs);
     this.score[agent] = score;
@@ -194,6 +199,7 @@ export class Registry {
     else if (this.state[agent] === 1 && score <= DEGRADED_ABOVE) this.setState(agent, 'active');
   }
 
+  /** Counts one request towards the agent's reliability. */
   record(agent: number, now: number, succeeded: boolean): void {
     this.#advanceSpan(now);
     const at = agent * SPANS + (this.#span % SPANS);
@@ -284,6 +290,7 @@ export class Registry {
     return this.#matcher.match({ needs, limit: this.#rows });
   }
 
+  /** Explains an empty match: for each requirement, how many agents meet it. */
   lacking(needs: readonly Need[]): NoMatch {
     return this.#matcher.explainNoMatch({ needs, limit: 0 });
   }
@@ -298,6 +305,7 @@ export class Registry {
     return this.#health.agents(this.topology.agents + this.topology.clusters + sector);
   }
 
+  /** Moves to the span that contains `now`, and clears the reliability counters that it reuses. */
   #advanceSpan(now: number): void {
     const span = Math.floor(now / SPAN_MS);
     if (span <= this.#span) return;
@@ -318,6 +326,7 @@ export function agentInstability(residual: Float32Array, agent: number): number 
   return (residual[agent * 3 + 2]! - residual[agent * 3]!) / 2.56;
 }
 
+/** Builds the tree that sums up health. Its nodes are numbered in the order agents, clusters, sectors, then the whole mesh. */
 function buildHealthRollup({ agents, clusters, shape, clusterOf, sectorOf }: Topology): HealthRollup {
   const root = agents + clusters + shape.sectors;
   const parent = new Int32Array(root + 1).fill(root);

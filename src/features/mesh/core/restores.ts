@@ -1,6 +1,7 @@
 /**
- * A mesh coordinator's requests to hosts to restart or reload agents, and which of them are still unanswered. Each request names
- * the context to load: the hash of the broadcasts that the agent's healthy peers have received.
+ * A mesh coordinator's requests to hosts to restart or reload agents, and which of those requests are still unanswered. An
+ * agent's "context" is a hash of the broadcasts that it has received, or 0 for none. Each request names the context that the
+ * agent should end up with: that of its healthy peers.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -24,7 +25,10 @@ export class Restores {
     this.#region = region;
   }
 
-  /** Asks hosts to restart agents with the context of most healthy peers. With `reload`, running agents are reloaded too. */
+  /**
+   * Asks hosts to restart these agents with the context that most of their healthy peers have. Without `reload`, an agent that
+   * turns out to be running is left alone. With it, that agent is restarted too.
+   */
   request(agents: readonly number[], reload: boolean, now: number, out: Effects): void {
     const { places } = this.#region;
     const groups = new Map<string, { readonly host: number; readonly good: GoodContext; readonly agents: number[] }>();

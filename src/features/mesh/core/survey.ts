@@ -1,7 +1,8 @@
 /**
- * Summarizes a mesh coordinator's agents for its report to the root: a quantile sketch of their predicted latency ("lead" or
- * "impedance") per class, the mean per sector, and the best agent for each capability. A `Survey` is one pass over the agents,
- * split into slices so that no actor input takes long.
+ * Summarizes a mesh coordinator's agents for its report to the root: a quantile sketch (a compact histogram) of their predicted
+ * latency per agent class, the mean per sector, and the best agent for each capability. The predicted latency is also called
+ * "lead" or "impedance". The best agent is the one with the lowest `score`, which grows with its latency. A `Survey` is one pass
+ * over the agents, split into slices so that no actor input takes long.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { QuantileSketch } from '../../../core/structures/index.ts';
@@ -27,13 +28,16 @@ export class Survey {
   readonly #sums: Float64Array;
   readonly #counts: Float64Array;
   readonly #best = new Map<string, { capability: string; agent: number; score: number }>();
-  readonly #worst = CLASSES.map(() => Infinity); // by class: the worst score among the best agents for its capabilities
+  // By class: the score that an agent must beat to be the best for at least one of its class's capabilities.
+  readonly #worst = CLASSES.map(() => Infinity);
   /** The sectors that remain to be merged. */
   readonly #sectors: number[] = [];
   /** One sketch for each sector of the region, or null if no region was given. */
   readonly sectorLeads: number[][] | null;
 
-  /** With a `region`, the survey also builds a sketch for each of that region's sectors. */
+  /**
+   * `region` is the coordinator's number. If it is given, the survey also builds a sketch for each of that coordinator's sectors.
+   */
   constructor(places: MeshPlacement, registry: Registry, breakers: Breakers, agents: Uint32Array, region: number | null) {
     this.#places = places;
     this.#registry = registry;
@@ -79,6 +83,7 @@ export class Survey {
     return this.#sectors.length === 0;
   }
 
+  /** Makes the agent the best one for each capability in which it beats the best so far, unless a circuit breaker blocks it. */
   #compare(agent: number, agentClass: number, isRoutable: (agent: number) => boolean): void {
     if (!isRoutable(agent)) return;
     const score = this.#registry.score[agent]!;

@@ -1,6 +1,7 @@
 /**
  * Detects faulty mesh agents whose answers keep contradicting their peers'. It receives the answers to one question at a time.
- * There are two stages, because a sample rarely has two agents of one cluster, and the right answer may depend on the cluster:
+ * There are two stages. A question usually goes to a sample that rarely has two agents of one cluster, so an agent is first
+ * compared with its class (agents of the same kind). The right answer may depend on the cluster, so that only makes it a suspect:
  *
  *   disagrees with its class ─▶ suspect: asked again with peers of its cluster ─▶ agrees with them: trusted
  *                                                                              └▶ disagrees five times: reported
@@ -14,11 +15,11 @@
 const AGREED_PERCENT = 80;
 export const PEERS_MIN = 5;
 /**
- * Consecutive contradictions before an agent is reported. Three are too few: a cluster's lead with a full disk correctly differs
- * on three questions.
+ * Consecutive contradictions before an agent is reported. Three would be too few, because one real difference, such as a full
+ * disk, can correctly change an agent's answers to three questions.
  */
 const STRIKES = 5;
-/** Contradictions within this time count once. It also gives hosts time to report changed contexts. */
+/** Contradictions within this time count once. The pause also gives hosts time to report changed contexts. */
 const APART_MS = 1_000;
 /** The oldest suspects beyond this are forgotten. A faulty agent will be found again. */
 const SUSPECTS_MAX = 4_096;
@@ -39,6 +40,7 @@ export interface Peers {
   readonly context: ArrayLike<number>;
 }
 
+/** A suspect's number of consecutive contradictions (`times`), and when the last one happened (`at`). */
 interface Suspicion {
   readonly times: number;
   readonly at: number;

@@ -1,8 +1,8 @@
 /**
  * The structure of a numbered mesh: agents form clusters, and clusters form sectors. Agents have consecutive numbers that are
- * never reused. Each cluster has a parent sector and a second one as a backup. The roles of cluster lead and sector coordinator
- * are held by ordinary agents, so any healthy one can take over. This file knows nothing about health or time; the caller says
- * which agents are healthy.
+ * never reused, and each has a latency class, such as edge or GPU (`CLASSES`). Each cluster has a parent sector and a second
+ * sector as a backup. The roles of cluster lead and sector coordinator are held by ordinary agents, so any healthy agent can take
+ * over. This file knows nothing about health or time; the caller says which agents are healthy.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { CLASS_COUNTS, CLASSES, HUMAN } from './classes.ts';
@@ -14,7 +14,7 @@ export interface Shape {
 }
 
 export const SHAPE: Shape = { sectors: 100, clustersPerSector: 10, agentsPerCluster: 30 };
-export const AGENTS_MAX = 1_048_576; // the registry then takes 168 MB, at 160 bytes per agent
+export const AGENTS_MAX = 1_048_576; // the coordinator's table of agents (`Registry`) then takes 168 MB, at 160 bytes per agent
 const SECTORS_MAX = 4_096;
 
 export interface Growth {
@@ -78,8 +78,8 @@ export class Topology {
   }
 
   /**
-   * Returns the next healthy agent of the same cluster and class, wrapping around, or -1 if there is none. If all are healthy,
-   * each is the standby of exactly one other.
+   * Returns the agent that fills in for this one: the next healthy agent of the same cluster and class, wrapping around, or -1 if
+   * there is none. If all are healthy, each agent is the standby of exactly one other.
    */
   standbyOf(agent: number, isHealthy: (agent: number) => boolean): number {
     const members = this.#members[this.clusterOf[agent]!]!;

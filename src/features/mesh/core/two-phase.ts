@@ -7,11 +7,12 @@ import type { mesh } from '../../../core/contracts/index.ts';
 /** How long after T the reports of `commit` and `abort` are waited for. */
 export const REPORT_MS = 30_000;
 
+/** The timing is `decided` if the caller gave T, and `decided-open` if T is chosen once the agents are prepared. */
 export function isTwoPhase({ timing }: Pick<mesh.Begin, 'timing'>): boolean {
   return timing === 'decided' || timing === 'decided-open';
 }
 
-/** The time that a decision is given to reach every host before T. */
+/** The time that a decision is given to reach every host before T. `treeMs` is one message's delay from the root to the hosts. */
 export function decisionMs(treeMs: number): number {
   return 100 + 4 * treeMs;
 }

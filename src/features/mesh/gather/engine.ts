@@ -22,15 +22,18 @@ export interface GatherPlan<R> {
   /** Builds the request. If it throws, the gather rejects. */
   readonly request: () => GatherRequest;
   readonly source: GatherSource;
-  /** Validates and copies an answer. If it throws, that member counts as failed. */
+  /** Validates and copies an answer. If it throws, the member that answered counts as failed. */
   readonly accept: (answer: unknown, member: string) => R;
   /** Cancels the gather, like the caller's signal. */
   readonly closed?: AbortSignal | undefined;
-  /** Called once the gather has ended. The result waits for it. */
+  /** Called once the gather has ended, to record it. The result is not delivered until this resolves. */
   readonly recorded?: (() => Promise<void>) | undefined;
 }
 
-/** Never throws: every error rejects the gather. */
+/**
+ * Starts a gather. The return value is a promise of the result, and can also be iterated for each member's outcome as it arrives.
+ * It never throws: every error rejects the promise.
+ */
 export function startGather<R>(plan: GatherPlan<R>, options: GatherOptions<R> = {}): Gather<R> {
   const run = new GatherRun(plan, options);
   return Object.assign(run.result, { [Symbol.asyncIterator]: () => run.iterate() });
@@ -47,6 +50,7 @@ class GatherRun<R> {
   /** The calls in flight. The key is `2 * member`, plus one for a hedge. */
   readonly #calls = new Map<number, AbortController>();
   readonly #unneeded = new CancelledError('the gather no longer needs this answer');
+  /** Resolved when there is a new outcome or the gather ends, to wake the iterators. */
   #changed: PromiseWithResolvers<void> | null = null;
   #targets: readonly GatherTarget[] = [];
   #tally: Tally | null = null;
@@ -100,6 +104,7 @@ class GatherRun<R> {
         this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
     }, timeoutMs);
     const { priority, approvedBy, members, labels } = this.#options;
+    // A gather with a `priority` is subject to the mesh's admission rules, so the source also gets the options that those need.
     const admission = { ...(approvedBy && { approvedBy }), ...(members && { members }), ...(labels && { labels }) };
     const offering = await this.#plan.source(
       priority === undefined ? request : { ...request, admission: { ...admission, priority } },
@@ -133,8 +138,8 @@ class GatherRun<R> {
   }
 
   /**
-   * Whether a call's outcome counts. It does not if the call was aborted, or ended after the deadline while the timer was
-   * delayed.
+   * Removes a finished call, and returns whether its outcome counts. It does not count if the call was aborted, or if it ended
+   * after the deadline but before the deadline's timer could fire.
    */
   #counts(key: number): boolean {
     if (!this.#calls.delete(key)) return false;
@@ -163,6 +168,7 @@ class GatherRun<R> {
     this.#advance();
   }
 
+  /** Returns the key under which equal answers are grouped: '' if all answers agree, or null if this one agrees with no other. */
   #agreementKey(value: R): string | null {
     const { agreeOn } = this.#options;
     if (agreeOn === undefined) return '';

@@ -39,7 +39,8 @@ export function checkGatherOptions(options: unknown): void {
 }
 
 /**
- * Selects the members to call. A named member that is missing is an error, because omitting it would lower a fractional quorum.
+ * Selects the members to call among those that offer the contract `type`. A named member that is missing is an error, because
+ * omitting it would lower a quorum that is given as a share.
  */
 export function invite(type: string, offering: readonly GatherTarget[], options: GatherOptions<never>): GatherTarget[] {
   const named = new Set(options.members);
@@ -56,6 +57,7 @@ export function invite(type: string, offering: readonly GatherTarget[], options:
   throw new SkeinError('no-members', `gather: no available member${which} offers ${type}`);
 }
 
+/** Converts the quorum and the hedging budget (extra calls to slow members) to counts. Hedging requires idempotent members. */
 export function ruleFor(targets: readonly GatherTarget[], { quorum, hedge = false }: GatherOptions<never>): TallyRule {
   const unsafe = hedge === false ? [] : targets.filter(({ idempotent }) => !idempotent).map(({ name }) => name);
   if (unsafe.length > 0)

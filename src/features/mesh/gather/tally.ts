@@ -90,7 +90,8 @@ export class Tally {
   }
 
   /**
-   * Called when a member finishes. Schedules the hedges once half of the quorum has answered and the budget could cover the rest.
+   * Called when a member finishes. Unless the caller set a hedge delay, it schedules the hedges once half of the quorum has
+   * answered and the budget is enough to hedge as many members as are still needed.
    */
   #ended(now: number): void {
     this.#open -= 1;

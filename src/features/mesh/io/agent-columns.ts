@@ -14,11 +14,11 @@ export interface AgentColumns {
   /** Its queue depth, including work in progress. */
   readonly depth: Uint16Array;
   /**
-   * The number of its running module calls. A call is counted before the halt flag is read, so a halt either sees the call or
-   * prevents it.
+   * The number of its running calls to the user's module. A call is counted before `held` is read, so a halt either sees the call
+   * or prevents it.
    */
   readonly calls: Uint16Array;
-  /** The number of those calls that are no longer awaited. */
+  /** The number of its running calls that are no longer awaited, for example because they exceeded their time limit. */
   readonly abandoned: Uint16Array;
 }
 

@@ -1,9 +1,12 @@
 /**
  * Supervises the hosts of a numbered mesh: one worker thread per host, each running many agents, and the hub of the bus that
  * connects them to the root. It starts and stops the threads, and can inject failures. A thread that dies or hangs is reported
- * through `onEnded` and restarted under its next incarnation number. Its agents' state is in shared memory, which outlives it.
+ * through `onEnded` and restarted under its next incarnation number. Its agents' state is in shared memory (`columns`), which
+ * outlives it.
  *
- * Each host also has a "gate", a second thread that commits its prepared agents at an operation's target time.
+ * Agents either do synthetic work or call the user's module. Each thread shares a small array, its `pulse`, with this supervisor.
+ * The array has a heartbeat counter, the agent whose code is running, and the number of commits in progress. Each host also has a
+ * "gate", a second thread that commits its prepared agents at an operation's target time.
  */
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -33,7 +36,10 @@ const CHECK_MS = 250;
  * recovers.
  */
 const HUNG_MS = 5_000;
-/** After this long without a heartbeat, the running agent is sampled to find the cause. */
+/**
+ * After this long without a heartbeat, each check records which agent's code is running, to find the agent that blocks the
+ * thread.
+ */
 const SUSPECT_MS = 2_000;
 /** How long a halted agent's module has to stop before its thread is terminated. It keeps the whole halt under a second. */
 const HALTED_MS = 500;
@@ -89,9 +95,12 @@ interface HostState {
   startedAt: number;
   /** Consecutive exits soon after starting. */
   deaths: number;
+  /** The thread's heartbeat counter at the last check. `beatAt` is when it last changed. */
   beats: number;
   beatAt: number;
+  /** The timer of the pending restart. */
   again: NodeJS.Timeout | null;
+  /** By request id: the callbacks of queries that the thread has not answered yet. */
   readonly waiting: Map<number, (answer: HostReply | null) => void>;
   /** The reason if the thread was terminated for a halt, otherwise ''. */
   halted: string;
@@ -102,6 +111,7 @@ export class AgentHosts {
   readonly columns: AgentColumns;
   /** What the module exports; null for synthetic agents. */
   module: ModuleShape | null = null;
+  /** Pairs of an agent and the hash of a text that made it fail. Such a broadcast is not replayed to that agent. */
   readonly #poison = new Set<string>();
   readonly #options: AgentHostsOptions;
   readonly #hosts: readonly HostState[];
@@ -145,12 +155,12 @@ export class AgentHosts {
     const { crypto } = await openCrypto();
     const clock = embeddedClock();
     const ahead = new Float64Array(new SharedArrayBuffer(8));
-    // `ahead` is host time minus machine time. Host time has whole milliseconds, so the maximum of many readings is the most
-    // exact.
+    // The threads compute host time (the embedded clock) as the machine's monotonic time plus the shared offset `ahead`. Host
+    // time is rounded down to whole milliseconds, so the largest of many readings is the most exact offset.
     const read = (): number => clock.now() - machineMs();
     const settle = (): void => {
       const seen = read();
-      // It only increases, because host time never goes back.
+      // The offset only increases, because host time never goes back.
       if (seen > ahead[0]!) ahead[0] = seen;
     };
     ahead[0] = read();
@@ -188,8 +198,8 @@ export class AgentHosts {
   }
 
   /**
-   * Halts agents. They start and commit nothing from now on, their work in progress is discarded, and a thread in which one of
-   * their module calls keeps running is terminated. Returns the agents with a running call; poll `goesOn` to see when it has
+   * Halts agents. They start and commit nothing from now on, and their work in progress is discarded. If one of their module
+   * calls keeps running, its thread is terminated. Returns the agents with a running call; poll `goesOn` to see when a call has
    * ended.
    */
   halt(agents: Uint32Array): Uint32Array {
@@ -224,8 +234,8 @@ export class AgentHosts {
   }
 
   /**
-   * Whether a commit that has not seen the latest halt may be in progress. This is brief, and never involves an agent halted
-   * earlier.
+   * Whether a thread is in the middle of committing, and so may not have seen the latest halt. That lasts only briefly. Agents
+   * that were halted before the commit began are never part of it.
    */
   get isCommitting(): boolean {
     return this.#hosts.some(({ start }) => Atomics.load(start.pulse, PULSE.committing) !== 0);
@@ -246,8 +256,8 @@ export class AgentHosts {
   }
 
   /**
-   * Measures throughput. The hosts send `count` single messages from their agents, which are checked here or handled by the given
-   * actor. A `perSecond` of 0 means as fast as possible.
+   * Measures throughput for benchmarks. The hosts send `count` individual messages from their agents, of the kinds in `mix`. The
+   * messages are validated here, or handled by `actor` if it is given. A `perSecond` of 0 means as fast as possible.
    */
   async traffic(mix: Mix, count: number, perSecond: number, actor: TrafficActor | null): Promise<Traffic> {
     const hosts = this.#hosts.length;
@@ -358,6 +368,7 @@ export class AgentHosts {
     this.#sink?.refuse(undelivered);
   }
 
+  /** Reports a thread's exit along with the agent that caused it, if that is known, and schedules the restart. */
   #ended(state: HostState, why: string, wasBlocked: boolean): void {
     const found = wasBlocked ? findCulprit(state.suspects) : readSuspect(state.start.pulse);
     const culprit = state.halted === '' ? found : null; // a halt is not the agent's fault
@@ -371,6 +382,7 @@ export class AgentHosts {
     }, wait);
   }
 
+  /** Terminates the threads in which a halted agent's module call is still running. */
   #endHalted(): void {
     for (const state of this.#hosts) {
       const agent = this.#options.agentsOn(state.host).find((each) => this.columns.held[each] !== 0 && this.goesOn(each));
@@ -414,4 +426,5 @@ export class AgentHosts {
   }
 }
 
+/** The number of meshes opened in this process, which makes each socket path unique. */
 let opened = 0;

@@ -7,8 +7,14 @@
  *   prepare ─▶ waiting ─▶ at work ─▶ parked ─┄ T ┄─▶ committed
  *                 └──────────┴──────────┴─ halted ─▶ stopped, even if the halt ends before T
  *
- * A dead or halted agent sends no report, which its coordinator notices. An agent's "context" is a hash of the broadcasts that it
- * has received.
+ * Terms:
+ *   slot     An invited agent's part in an operation. That agent is the slot's "owner", and a "standby" agent may fill in for it.
+ *   table    One operation's rows on this host, with one row per instructed agent.
+ *   job      A row whose work is in progress. Jobs have reusable numbers.
+ *   context  A hash of the broadcasts that an agent has received. A broadcast "builds on" the context before it.
+ *   probe    An operation that only measures latency and calls no user code.
+ *
+ * A dead or halted agent sends no report, which its coordinator notices.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { TimingWheel } from '../../../core/structures/index.ts';
@@ -46,7 +52,7 @@ const WAITING = 0;
 const AT_WORK = 3;
 /** The agent reported a conflict and will not commit. */
 const CONFLICT_REPORTED = 4;
-/** Another agent commits for this slot. */
+/** The row was cancelled, because another agent commits for its slot. */
 const STANDS_DOWN = 5;
 /** The agent has committed, and that has been reported. */
 const COMMIT_REPORTED = 6;
@@ -70,6 +76,7 @@ export interface RowsOptions {
   readonly committing: Int32Array;
   /** Returns host time in fractional milliseconds. */
   readonly now: () => number;
+  /** Sends a report to the coordinator. */
   readonly say: (message: HostReport) => void;
   readonly gate: { arm(order: GateOrder): void; disarm(id: number): void };
   /** Schedules `turn` to run soon, once per call. */
@@ -100,6 +107,7 @@ interface Table {
   readonly to: string;
   readonly agent: Uint32Array;
   readonly owner: Uint32Array;
+  /** By row: when the instruction arrived. `forwardUs` is how long it took to arrive, in microseconds. */
   readonly heardAt: Float64Array;
   readonly forwardUs: Int32Array;
   /** The state of each row. `agent`, `state` and `offUs` (the commit's offset from T) are shared with the gate. */
@@ -110,11 +118,14 @@ interface Table {
   next: number;
   /** The number of rows at work. */
   open: number;
+  /** Increases each time that T (`target`) is postponed. */
   epoch: number;
   target: number;
+  /** Whether the commit at T has happened, or there is no T. Rows that are parked afterwards are committed by this thread. */
   hasFired: boolean;
+  /** Whether the table has finished or was aborted. */
   isOver: boolean;
-  /** The row for each agent and owner. It is built when the first agent is told to stand down. */
+  /** Maps `owner * 2 ** 20 + agent` to its row. It is built when the first agent is told to stand down. */
   rows: Map<number, number> | null;
   /** Prepared rows that have not been reported yet. `late` has the rows that were parked after the gate fired. */
   ready: {
@@ -129,6 +140,10 @@ interface Table {
 
 export class AgentRows {
   agents: Uint32Array;
+  /**
+   * The shared `AgentColumns`, by agent number. `held` marks halted agents, `done` counts commits, and `depth` is the queue
+   * depth.
+   */
   readonly alive: Uint8Array;
   readonly held: Uint8Array;
   readonly context: Uint32Array;
@@ -139,6 +154,7 @@ export class AgentRows {
   readonly #finished: Table[] = [];
   readonly #queue: Table[] = [];
   readonly #timers: TimingWheel;
+  /** By job number: the job's table, row and start time. `#free` has the numbers that can be reused. */
   readonly #jobTable: (Table | null)[] = [];
   readonly #jobRow = new Uint32Array(JOBS_MAX);
   readonly #jobSince = new Float64Array(JOBS_MAX);
@@ -199,6 +215,7 @@ export class AgentRows {
     return true;
   }
 
+  /** Applies the coordinator's decision to postpone T (`SLIDE`), abort the operation, or cancel some agents (`STAND_DOWN`). */
   retime(message: mesh.Retime): void {
     for (const table of this.#tables.values()) {
       if (table.operation !== message.operation || table.isOver) continue;
@@ -231,8 +248,8 @@ export class AgentRows {
   }
 
   /**
-   * Restarts agents that are dead or, with `reload`, all of them, and returns those. They start with an empty context, because
-   * their peers' context says nothing about their own state.
+   * Restarts the listed agents that are dead or, with `reload`, all listed agents. Returns the restarted agents. They start with
+   * an empty context rather than their peers', because they have not processed the broadcasts that their peers have.
    */
   restore({ agents, reload = false }: mesh.Restore): ReadonlySet<number> {
     // After a thread restart the agents are already alive, and need no reset.
@@ -278,6 +295,7 @@ export class AgentRows {
     });
   }
 
+  /** Returns a table of the operation with room for `rows` more rows, creating one if needed. Returns null at `TABLES_MAX`. */
   #tableFor(message: mesh.Prepare, to: string, rows: number): Table | null {
     const { operation, verb, payload, weight, epoch, target } = message;
     const isImmediate = message.timing === 'at-once';
@@ -368,11 +386,12 @@ export class AgentRows {
       this.#queue.shift();
       this.#scheduleReport(table);
     }
-    if (hasFreeSlot && this.#queue.length > 0) this.#scheduleSlice(); // without a free job slot, the next finished job resumes the queue
+    // Without a free job number, the next job that finishes resumes the queue.
+    if (hasFreeSlot && this.#queue.length > 0) this.#scheduleSlice();
     this.#wake();
   }
 
-  /** Starts a row's work. Returns false if there is no free job slot. */
+  /** Starts a row's work. Returns false if `JOBS_MAX` jobs are already running. */
   #begin(table: Table, row: number): boolean {
     const agent = table.agent[row]!;
     // A broadcast is delivered however late; other work is not started after its time limit.
@@ -383,7 +402,8 @@ export class AgentRows {
     }
     const { work, now } = this.#options;
     if (table.told !== null && !buildsOn(table.told, this.context[agent]!)) {
-      // An agent that already has this broadcast is ready, since it is a duplicate. Any other context is a conflict.
+      // The broadcast does not build on the agent's context. If the agent already has this broadcast, it is a duplicate and the
+      // agent is ready. Any other context is a conflict.
       const isKnown = this.context[agent] === table.told.after;
       this.#ready(table, row, 0, 0, '', isKnown ? null : divergenceConflict(table.told, this.context[agent]!));
       return true;
@@ -436,6 +456,7 @@ export class AgentRows {
       );
   }
 
+  /** Ends a job and marks its row as ready. `answer` is null for synthetic work, and `conflict` is set if the call failed. */
   #finish(job: number, answer: string | null, conflict: Refusal | null): void {
     const table = this.#jobTable[job]!;
     const row = this.#jobRow[job]!;
@@ -485,6 +506,7 @@ export class AgentRows {
     }, TICK_MS);
   }
 
+  /** Reports the table's newly prepared rows, then commits the rows that were parked after the gate fired. */
   #reportPrepared(table: Table): void {
     if (table.isOver) return;
     const { operation, epoch, to } = table;
@@ -523,7 +545,7 @@ export class AgentRows {
     if (table.late.length === 0) return;
     const { committing, now } = this.#options;
     Atomics.add(committing, 0, 1);
-    // The gate's thread may be committing the same rows.
+    // Compare-and-swap, because the gate's thread may be committing the same rows.
     const late = table.late
       .splice(0)
       .filter((row) => !this.#isOut(table, row) && Atomics.compareExchange(table.state, row, PARKED, COMMIT_REPORTED) === PARKED);
@@ -551,7 +573,8 @@ export class AgentRows {
   }
 
   /**
-   * Resends the commit reports for these slots, in case they were lost. Slots with no work in progress are reported as `nothing`.
+   * Resends the commit reports for these slots, in case they were lost. Slots with neither a commit nor work in progress are
+   * listed in the report's `nothing` field.
    */
   recount({ operation, owners }: mesh.Recount, to: string): void {
     const [asked, idle] = [new Set(owners), new Set(owners)];

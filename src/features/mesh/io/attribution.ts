@@ -8,6 +8,7 @@ import { createHook, executionAsyncResource } from 'node:async_hooks';
 /** The call that a piece of asynchronous work descends from. */
 export interface Origin {
   readonly agent: number;
+  /** The hash of the message text that the agent was called with. */
   readonly textHash: number;
   /** Handles an error that nothing in the module caught. */
   onError(error: unknown): void;
@@ -19,8 +20,8 @@ const ORIGIN = Symbol('origin');
 type Resource = { [ORIGIN]?: Origin };
 
 /**
- * Installs the tracking in this thread. `publish` is called whenever the running code changes owner, with null for the host's own
- * code.
+ * Installs the tracking in this thread, and returns a function that runs code on behalf of an origin. `publish` is called with
+ * the new origin whenever the running code's origin changes, or with null for the host's own code.
  */
 export function trackOrigins(publish: (origin: Origin | null) => void): RunAs {
   const stack: (Origin | null)[] = [];
@@ -53,7 +54,8 @@ export function trackOrigins(publish: (origin: Origin | null) => void): RunAs {
 
   const handle = (event: string, origin: Origin | null, error: unknown): void => {
     if (process.listenerCount(event) > 1 || process.listenerCount('uncaughtException') > 1) {
-      // The module has a handler of its own. Node passes an unhandled rejection on as an exception.
+      // The module has installed an error handler of its own, so leave the error to it. If it only listens for uncaught
+      // exceptions, pass an unhandled rejection on as one, as Node would.
       if (process.listenerCount(event) === 1) process.emit('uncaughtException', error as Error);
       return;
     }

@@ -1,7 +1,7 @@
 /**
- * Tracks which broadcasts each mesh agent's module has been called with, so that it gets each text once and in order until the
- * agent restarts, however often the broadcast arrives. Progress is an agent's "context", a hash chain over the texts. An agent's
- * entry is dropped once it has committed everything.
+ * Tracks which broadcasts each mesh agent's module has been called with. The module gets each text once and in order until the
+ * agent restarts, however often the broadcast arrives. Progress is recorded as a "context", a hash chain over the texts. The
+ * module is called before the agent commits a broadcast at its target time, so an entry is only needed until that commit.
  */
 import { nextContext } from './context.ts';
 
@@ -33,7 +33,8 @@ export class BroadcastTracker {
       let context = before;
       const next = texts.map((text) => (context = nextContext(context, text)));
       const from = next.indexOf(progress.context) + 1;
-      if (from === 0) progress.context = before; // anything else that it was given was never committed
+      // The recorded progress is not in this chain of texts, so it was never committed; start from `before`.
+      if (from === 0) progress.context = before;
       let answer: unknown;
       for (let at = from; at < texts.length; at++) {
         // oxlint-disable-next-line no-await-in-loop -- in their order
@@ -42,14 +43,16 @@ export class BroadcastTracker {
       }
       return answer;
     };
-    // Called at once if possible, so that the caller's time slice covers it.
+    // Start synchronously if no earlier delivery is pending, so that the call counts towards the caller's time slice.
     const delivered = progress.open === 1 ? run() : progress.end.then(run);
     const settle = (): void => void (progress.open -= 1);
     progress.end = delivered.then(settle, settle);
     return delivered;
   }
 
-  /** Drops the agent's entry after a commit, unless a delivery is pending. The shared context column tracks it from then on. */
+  /**
+   * Drops the agent's entry after a commit, unless a delivery is pending. `AgentColumns.context` has its progress from then on.
+   */
   committed(agent: number): void {
     if (this.#progress.get(agent)?.open === 0) this.#progress.delete(agent);
   }

@@ -62,7 +62,10 @@ export function decodeBroadcast(payload: unknown): DecodedBroadcast | null {
   return { texts, context: broadcast.context, after, leftOut, isAgain };
 }
 
-/** Whether this broadcast is the next one for an agent with this context. A new agent begins with the first that is retained. */
+/**
+ * Whether this broadcast is the next one for an agent with this context. If older broadcasts are no longer kept (`leftOut`), an
+ * agent with the empty context, 0, also qualifies.
+ */
 export function buildsOn(broadcast: DecodedBroadcast, context: number): boolean {
   return context === broadcast.context || (broadcast.leftOut > 0 && context === 0);
 }
@@ -71,7 +74,10 @@ export function divergenceConflict(broadcast: DecodedBroadcast, context: number)
   return { type: 'CONTEXT_DIVERGENCE', extent: 1, expected: contextText(broadcast.context), received: contextText(context) };
 }
 
-/** The fields of a module's argument that come from the payload. Each call gets its own copy of `data`. */
+/**
+ * Returns the fields of a module's argument that come from the payload. `before` is the answer of a pipeline's previous stage.
+ * `data` is parsed anew, so each call gets its own copy. A replay's `text` is left empty, because it has several.
+ */
 export function payloadFields(payload: unknown): { readonly text: string; readonly before?: string; readonly data?: unknown } {
   const { before, data, texts } = (payload ?? {}) as Readonly<Record<string, unknown>>;
   return {

@@ -1,6 +1,7 @@
 /**
  * Passes a mesh agent's messages to the default export of the user's `work` module. Broadcasts are delivered once and in order,
- * and other messages as they arrive. An agent's `context` is a hash of the broadcasts that it has received.
+ * and other messages as they arrive. An agent's `context` is a hash of the broadcasts that it has received, or 0 for none. A
+ * broadcast that an agent missed is later "replayed" to it, possibly with several texts in one payload (`told.isAgain`).
  */
 import { encodeAnswer } from './answers.ts';
 import { payloadFields, type DecodedBroadcast } from './context.ts';
@@ -8,7 +9,10 @@ import { BroadcastTracker } from './broadcast-tracker.ts';
 import { Cancelled, type ModuleCalls } from './module-calls.ts';
 import type { AgentCall, AgentProgram } from './work.ts';
 
-/** The time limit of a replayed broadcast, and how long a first delivery is still awaited after its signal was aborted. */
+/**
+ * The time limit of a replayed broadcast. It is also how long a new broadcast's call is still awaited after its signal was
+ * aborted.
+ */
 export const BROADCAST_MS_MAX = 60_000;
 
 export interface Delivery {
@@ -19,6 +23,7 @@ export interface Delivery {
   /** The decoded broadcast if this is a mesh-wide one, otherwise null. */
   readonly told: DecodedBroadcast | null;
   readonly context: number;
+  /** The operation's target time, or null if it has none. */
   readonly at: number | null;
   readonly deadline: () => number;
   /** Whether the agent has been halted or restarted since the delivery began. */
@@ -53,6 +58,7 @@ export class Deliveries {
     if (told === null) return this.#call(delivery, {}, delivery.deadline, 0);
     const answer = await this.tracker.deliver(agent, told.context, told.texts, async (text, context) => {
       if (isStopped()) throw new Cancelled('the agent was stopped');
+      // Only the first text that an agent with an empty context gets says how many older broadcasts are no longer kept.
       const isFirst = delivery.context === 0 && context === told.context;
       const fields = { text, context: isFirst ? 0 : context, leftOut: isFirst ? told.leftOut : 0, replay: told.isAgain };
       if (!told.isAgain) return this.#call(delivery, fields, delivery.deadline, BROADCAST_MS_MAX);
@@ -70,6 +76,9 @@ export class Deliveries {
     return typeof answer === 'string' ? answer : '';
   }
 
+  /**
+   * Calls the module once. `overrides` replaces fields of its argument, and `graceMs` is the wait after its signal is aborted.
+   */
   async #call(delivery: Delivery, own: Partial<AgentCall>, deadline: () => number, graceMs: number): Promise<string> {
     const { agent, operation, verb, payload, context, at } = delivery;
     const controller = new AbortController();
@@ -84,7 +93,8 @@ export class Deliveries {
         encodeAnswer,
       );
     } catch (error) {
-      // An error that a module throws in response to its aborted signal is a cancellation, not a conflict.
+      // If the module throws after its signal was aborted, report the cancellation instead of the error, which would count as a
+      // conflict. `ModuleCalls.run` wraps the module's own errors, so only those have a `cause`.
       throw graceMs > 0 && signal.aborted && (error as Error).cause !== undefined ? signal.reason : error;
     }
   }

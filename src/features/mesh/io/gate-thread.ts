@@ -1,15 +1,17 @@
 /**
  * The entry point of the "gate" thread, which commits a mesh host's prepared agents at an operation's target time T (see
- * `gate.ts`). For precise timing it uses no event loop: it sleeps in `Atomics.wait` on the shared counter `bell` until shortly
- * before T, and then spins.
+ * `gate.ts`). The host posts an order for each batch of agents, and increments the shared counter `bell` to wake this thread. For
+ * precise timing the thread uses no event loop: it sleeps in `Atomics.wait` until shortly before T, and then spins. `held` marks
+ * the halted agents, which do not commit, and `committing` counts the commits in progress.
  */
 import { type MessagePort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { commitParked, type GateFiring, type GateOrder, type GateStart } from './gate.ts';
 import { machineMs } from './machine-time.ts';
 
 const { port, bell, held, committing } = workerData as GateStart & { readonly port: MessagePort; readonly bell: Int32Array };
-// The offset from `performance.now()` to machine time. That clock is used because a read takes 30 ns and allocates nothing. The
-// maximum of many samples is taken, since a thread that is preempted between the two reads would otherwise always fire late.
+// The offset from `performance.now()` to the machine's monotonic time, in which T is given. `performance.now()` is used because a
+// read takes 30 ns and allocates nothing. A sample is too low if the thread is preempted between its two reads, and every commit
+// would then be late, so the maximum of many samples is taken.
 const clockOffsetMs = Math.max(...Array.from({ length: 16 }, () => machineMs() - performance.now()));
 const orders = new Map<number, GateOrder>();
 /**
@@ -18,9 +20,13 @@ const orders = new Map<number, GateOrder>();
  */
 const [EARLY_MS_MIN, EARLY_MS_MAX] = [0.2, 2];
 let earlyMs = EARLY_MS_MAX;
-/** Orders this close together fire as one batch. Those of one operation differ slightly, depending on when the clock was read. */
+/**
+ * Orders whose times are this close together fire as one batch. The orders of one operation have slightly different times,
+ * because the host reads the clock offset separately for each.
+ */
 const TOGETHER_MS = 1;
 
+/** Spins until the order's time, then commits its agents. The host decrements `committing` once it has processed the result. */
 function fire(order: GateOrder): GateFiring {
   const { id, at } = order;
   while (performance.now() + clockOffsetMs < at);
@@ -31,6 +37,7 @@ function fire(order: GateOrder): GateFiring {
 }
 
 port.postMessage(null); // signals that the thread is ready
+/** Each message is an order, the cancellation of an order (`at: null`), or null to close the thread. */
 for (let isOpen = true; isOpen;) {
   const bellCount = Atomics.load(bell, 0);
   for (let received = receiveMessageOnPort(port); received !== undefined; received = receiveMessageOnPort(port)) {

@@ -1,8 +1,10 @@
 /**
  * The "gate" of a mesh host: a separate thread that commits all prepared ("parked") agents at an operation's target time, however
  * busy the host's event loop is. It is 0.1 ms late at p99 on a quiet machine, where a timer on a busy loop is milliseconds late.
- * It writes each agent's commit time to shared memory, and skips halted agents as the last halt check before the commit. The host
- * decides which agents are parked and what follows.
+ *
+ * The host gives it a `GateOrder`: arrays in shared memory with one row per agent. The gate marks the parked rows as committed
+ * and writes their commit times. It skips halted agents, which is the last halt check before a commit. The host decides which
+ * agents are parked, and reports their commits.
  */
 import { extname } from 'node:path';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
@@ -61,6 +63,7 @@ export interface GateStart {
 }
 
 export class Gate {
+  /** A shared counter that is incremented to wake the thread when a message has been posted. */
   readonly #bell = new Int32Array(new SharedArrayBuffer(4));
   readonly #port: MessagePort;
   readonly #worker: Worker;

@@ -2,6 +2,10 @@
  * The entry point of a worker thread that hosts mesh agents. It connects their state (`AgentRows`) to the bus, starts the "gate"
  * thread that commits them at an operation's target time, and sends the coordinator one heartbeat a second for all of them. The
  * parent thread also has a direct port to it, for halts, statistics, fault injection and shutdown.
+ *
+ * Agents do synthetic work or call the user's module. If the module exports `commit`, `TwoPhase` runs its broadcasts and tasks.
+ * An agent's "context" is a hash of the broadcasts that it has received. `spoke` is this thread's connection to the bus, whose
+ * hub is in the parent.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
@@ -29,6 +33,7 @@ import { type AgentProgram, type ModuleShape, loadWork, type WorkName } from './
 
 export interface HostStart {
   readonly index: number;
+  /** The key and the membership records with which the host authenticates on the bus. */
   readonly admitted: HostCredentials;
   readonly socket: string;
   /** The numbers of this host's agents, in the order that heartbeats use. */
@@ -36,16 +41,22 @@ export interface HostStart {
   /** Increases each time that the host's thread is restarted. */
   readonly incarnation: number;
   readonly columns: AgentColumns;
-  /** Counters shared with the parent; see `PULSE`. */
+  /**
+   * Shared with the parent: a heartbeat counter, the agent whose code is running and the commits in progress. `PULSE` has the
+   * indexes.
+   */
   readonly pulse: Int32Array;
   /** Carries full answers to the parent, because they may be larger than a frame of the bus. */
   readonly answers: MessagePort;
-  /** Broadcasts that are not replayed to an agent, by `poisonKey`. */
+  /** Broadcasts that made an agent fail and are not replayed to it. Each is a `poisonKey` of the agent and the text's hash. */
   readonly poison: ReadonlySet<string>;
   /** Each agent's class, shared by the whole mesh. More entries are filled in when it grows. */
   readonly classOf: Uint8Array;
   readonly work: WorkName;
-  /** Host time minus machine time in milliseconds, maintained by the root in shared memory. All threads thus have one clock. */
+  /**
+   * Host time minus the machine's monotonic time, in milliseconds. The parent updates it in shared memory, so all threads have
+   * one clock.
+   */
   readonly ahead: Float64Array;
 }
 
@@ -68,7 +79,7 @@ export type ParentMessage =
     }
   | { readonly do: 'close' };
 
-/** Statistics since the previous request for them. */
+/** Statistics since the previous request for them: event loop lag, how late the gate committed, and message counts. */
 export interface HostFigures {
   readonly lagP99Ms: number;
   readonly gateLateP99Us: number;
@@ -87,6 +98,7 @@ export type HostThreadMessage =
 const HEARTBEAT_MS = 1_000;
 const SOON_MS = 5;
 const LAG_SAMPLE_MS = 5;
+/** The factor by which the reported event loop lag (`wakeLateUs`) decays with each heartbeat. */
 const WAKE_LATE_KEPT = 0.7;
 /** Message ids remembered, about a minute's worth, so that a duplicate after a reconnect is not carried out twice. */
 const KNOWN_MAX = 65_536;
@@ -132,14 +144,15 @@ const committing = start.pulse.subarray(PULSE.committing);
 const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
   gateLate.add(Math.max(0, fired.lateUs));
   rows.fired(fired.id);
-  heartbeatSoon(); // publish the new contexts promptly, since restarted agents are restored from them
+  // Commits change the agents' contexts; report them promptly, because restarted agents are restored to match their peers.
+  heartbeatSoon();
 });
 const shared = {
   columns: start.columns,
   now,
   say({ contract, to, data }: HostReport): void {
     say(contract as Contract<typeof data>, to, data, 1);
-    // No gate fires for these commits, so the agents' new contexts (hashes of their broadcasts) are announced from here.
+    // A module's agents can commit without the gate, so the early heartbeat with their new contexts is also triggered here.
     if (module !== null && contract === mesh.CommittedEvent) heartbeatSoon();
   },
   onAnswers: (batch: AnswerBatch): void => start.answers.postMessage(batch),
@@ -158,6 +171,7 @@ const rows: AgentRows = new AgentRows({
 });
 const twoPhase = module && work.actions ? new TwoPhase({ ...shared, actions: work.actions, calls: module.calls }) : null;
 
+/** Sets up the calls to the user's module. An agent whose code throws outside a call is stopped and reported to the parent. */
 function hostModule(program: AgentProgram): { readonly calls: ModuleCalls; readonly deliveries: Deliveries } {
   const poison = new Set(start.poison);
   const calls = new ModuleCalls({
@@ -184,6 +198,7 @@ function stop(matches: (agent: number) => boolean, why: string): void {
 
 const known = new KeyTable(KNOWN_MAX);
 const hashPair = new Int32Array(2);
+/** Whether this message id is seen for the first time. Ids are remembered, as hashes, until their message expires. */
 function isNew({ id, time, ttl }: Envelope): boolean {
   hashKey([start.index, 1], id, hashPair);
   return known.add(hashPair[0]!, hashPair[1]!, time + ttl, Math.floor(now())) === 'added';
@@ -199,7 +214,8 @@ function handleEnvelope(envelope: Envelope): void {
   if (time + ttl < now() || !isNew(envelope)) return;
   switch (envelope.type) {
     case mesh.PrepareIntent.type:
-      // Drop a message sent before this thread started, because it may have crashed the previous one. Standbys take over.
+      // Drop a message sent before this thread started, because it may have crashed the previous thread. The coordinator then
+      // instructs standby agents instead.
       if ((data as mesh.Prepare).sent < startedAt) return;
       if (!mesh.PrepareIntent.check(data)) refused += 1;
       else if (twoPhase !== null && TwoPhase.takes(data)) twoPhase.prepare(data, hostPart(source), now());
@@ -256,7 +272,7 @@ function hostPart(source: string): string {
   return source.split('/', 2).join('/');
 }
 
-let sequence = Math.floor(now()); // keeps the sequence increasing across restarts
+let sequence = Math.floor(now()); // heartbeat number; starting from the time keeps it increasing across restarts
 let reportedDepth = new Uint16Array(0);
 let reportedContext = new Uint32Array(0);
 
@@ -271,7 +287,10 @@ function heartbeatSoon(): void {
   }, SOON_MS);
 }
 
-/** Sends each coordinator a bitmap of the live agents and the rows that changed. Returns true if more changes remain than fit. */
+/**
+ * Sends each coordinator a bitmap of the live agents, and the queue depth and context of the agents for which those changed.
+ * Returns true if the message was full, so that more changes may remain.
+ */
 function heartbeat(): boolean {
   const { agents, alive: isAlive, depth, context } = rows;
   const alive = new Uint8Array(Math.ceil(agents.length / 8));
@@ -313,6 +332,7 @@ function heartbeat(): boolean {
   return changed.index.length === mesh.ROWS_MAX;
 }
 
+/** Sends the benchmark messages at the requested rate, and pauses while the bus has backpressure. */
 async function traffic({ mix, count, perSecond, to, withinMs }: Extract<ParentMessage, { do: 'traffic' }>): Promise<void> {
   const began = now();
   const kinds = interleaveKinds(mix);

@@ -52,6 +52,7 @@ export function admitAll(hosts: number, crypto: Crypto, now: number): readonly H
   return indexes.map((index) => ({ host: meshHostName(index), seed: seeds[index]!, authority: trusted, records, at: now }));
 }
 
+/** Builds what a host needs to authenticate on the bus: its keys, the other hosts' public keys and the mesh's contracts. */
 export function createSocketIdentity(
   { host, seed, authority, records, at }: HostCredentials,
   crypto: Crypto,

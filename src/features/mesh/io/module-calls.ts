@@ -1,6 +1,10 @@
 /**
  * Runs the functions of the user's `work` module on behalf of mesh agents. It counts the running calls so that a halt can wait
  * for them, enforces their time limits, and attributes their errors to the right agent.
+ *
+ * The counts are in `columns`, per-agent arrays in shared memory, where `held` marks halted agents. A call is "abandoned" once
+ * its result is no longer awaited, although it may still be running. Each call runs under an `Origin`, which its promises and
+ * timers inherit, so that their uncaught errors lead back to the agent.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
@@ -21,11 +25,11 @@ export interface WorkInProgress {
   readonly sinceMs: number;
 }
 
-/** An error of an agent's code after its call had ended. */
+/** An uncaught error from an agent's code, such as a timer, after the call that started that code had ended. */
 export interface AgentFault {
   readonly agent: number;
   readonly why: string;
-  /** Identifies the text of that call. */
+  /** The hash of the message text of that call. */
   readonly textHash: number;
 }
 
@@ -38,7 +42,7 @@ export interface CallRequest {
   readonly deadline: () => number;
   /** How long the result is still awaited after the signal was aborted. Default: 0. */
   readonly graceMs?: number;
-  /** Runs even if the agent is halted. */
+  /** Whether the call only releases resources, and so runs even if the agent is halted. */
   readonly isCleanup?: boolean;
 }
 
@@ -60,6 +64,7 @@ interface Running {
   readonly since: number;
   readonly abandon: (error: unknown) => void;
   waitingOn: string;
+  /** When a cancelled call's grace period ends. Infinity until the call is cancelled. */
   abandonAt: number;
 }
 
@@ -74,7 +79,10 @@ export class ModuleCalls {
     this.#options = options;
   }
 
-  /** Calls `program` now. `convert` runs as part of the call, because it may run user code too, such as getters. */
+  /**
+   * Calls `program` now, and resolves with its result passed through `convert`. `program` gets a function with which the module
+   * can say what it is waiting for. `convert` runs as part of the call, because it may run user code too, such as getters.
+   */
   run<T>(
     request: CallRequest,
     program: (waitingOn: (what: string) => void) => unknown,
@@ -150,7 +158,7 @@ export class ModuleCalls {
       agent,
       textHash: this.hashText(text),
       onError: (error) => {
-        if (isCancellation(error)) return; // a stray promise that was given the signal
+        if (isCancellation(error)) return; // not a fault: an unawaited promise was rejected by the aborted signal
         const why = excerpt(`uncaught error in the module: ${errorMessage(error)}`);
         const running = this.#running.get(origin);
         if (running !== undefined) {

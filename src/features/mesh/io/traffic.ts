@@ -75,6 +75,7 @@ const summary = kind(mesh.RegionStateReport, (number, agent, now) => ({
   best: [{ capability: 'routing', agent, score: 170 }],
 }));
 
+/** The name of a combination of message kinds; see `MIXES`. */
 export type Mix = 'answers' | 'steady' | 'burst';
 const MIXES: Readonly<Record<Mix, readonly (readonly [Kind, share: number])[]>> = {
   answers: [[answer, 1]],
@@ -108,7 +109,7 @@ export function* interleaveKinds(mix: Mix): Generator<Kind, never> {
   }
 }
 
-/** A count of undeliverable messages with one type and reason. `detail` is that of the first. */
+/** A count of undeliverable messages with the same type and reason. `detail` comes from the first such message. */
 export interface Undelivered extends Refusal {
   readonly type: string;
   readonly count: number;
@@ -121,7 +122,10 @@ export function countUndelivered(all: Map<string, Undelivered>, next: Undelivere
   all.set(key, known === undefined ? next : { ...known, count: known.count + next.count });
 }
 
-/** The result of a measurement. A message that is in neither `taken` nor `refused` did not arrive in time. */
+/**
+ * The result of a measurement. `taken` counts the accepted messages. A message in neither `taken` nor `refused` did not arrive in
+ * time.
+ */
 export interface Traffic {
   readonly taken: number;
   readonly perSecond: number;
@@ -153,7 +157,7 @@ export class Sink {
     this.all = new Promise((resolve) => (this.#done = resolve));
   }
 
-  /** Returns false if the actor's inbox is full, in which case the message must be delivered again. */
+  /** Receives one message. Returns false if the actor's inbox is full, in which case the message must be delivered again. */
   take(envelope: Envelope): boolean {
     this.#beganMs ||= performance.now();
     const { type } = envelope;

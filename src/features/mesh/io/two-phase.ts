@@ -5,6 +5,13 @@
  *
  *   preparing ─▶ prepared ─▶ ending (in commit or abort) ─▶ committed | failed | aborted | missed
  *       └─▶ refused (prepare threw) | missed
+ *
+ * The order's `timing` says when to commit. With `decided`, `target` is T. With `decided-open`, `target` is only a deadline until
+ * the decision names T. With `at-once` there is no T and no decision: each agent commits as soon as it is prepared.
+ *
+ * Errors are reported to the coordinator as "conflicts". So is a broadcast that does not follow on from the agent's "context", a
+ * hash of the broadcasts that it has received. `columns` has each agent's state in shared memory: its `context`, its queue
+ * `depth`, its number of commits (`done`), and whether it is `alive` or halted (`held`).
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -31,6 +38,7 @@ export interface TwoPhaseOptions {
   readonly now: () => number;
   readonly soon: (turn: () => void) => void;
   readonly later: (turn: () => void, ms: number) => void;
+  /** Sends a report to the coordinator. */
   readonly say: (said: HostReport) => void;
   readonly onAnswers: (batch: AnswerBatch) => void;
 }
@@ -40,22 +48,24 @@ type Outcome = 'committed' | 'failed' | 'aborted' | 'missed' | 'refused';
 /** One agent's part in an operation. */
 interface Part extends CallRequest {
   readonly action: Action;
+  /** When the instruction arrived. `forwardUs` is how long it took to arrive, in microseconds. */
   readonly heardAt: number;
   readonly forwardUs: number;
   state: 'preparing' | 'prepared' | 'ending' | Outcome;
+  /** What the module's `prepare` returned, which is passed to `commit` or `abort`. */
   prepared: unknown;
   /** When `commit` was called, in microseconds after T. */
   offUs: number;
 }
 
-/** One operation on this host. `told` is its decoded payload if it is a mesh-wide broadcast. */
+/** One operation on this host. `to` is the coordinator's address, and `told` is the decoded payload of a mesh-wide broadcast. */
 interface Action {
   readonly order: mesh.Prepare;
   readonly to: string;
   readonly told: DecodedBroadcast | null;
   readonly parts: Map<number, Part>;
   target: number;
-  /** False while `target` is only the start or the deadline. */
+  /** Whether `target` is T, rather than the start (`at-once`) or a deadline (`decided-open`). */
   hasT: boolean;
   /** `closed`: T has passed or the operation was aborted. */
   stage: 'undecided' | 'decided' | 'closed';
@@ -71,7 +81,7 @@ export class TwoPhase {
   readonly #options: TwoPhaseOptions;
   readonly #actions = new Map<string, Action>();
   readonly #unreported = new Set<Action>();
-  /** Calls that are due, in any order. Commits go before the rest. */
+  /** Module calls that are due. Commits run before the other calls; within each list, the order does not matter. */
   readonly #commits: (() => void)[] = [];
   readonly #others: (() => void)[] = [];
   #isTurning = false;
@@ -104,6 +114,7 @@ export class TwoPhase {
     }
   }
 
+  /** Applies the coordinator's decision to commit or abort. A commit also sets T. */
   retime({ operation, action: decision, target }: mesh.Retime): void {
     const action = this.#actions.get(operation);
     if (action === undefined || action.stage === 'closed') return;
@@ -180,6 +191,7 @@ export class TwoPhase {
     this.#reportSoon(action);
   }
 
+  /** Calls the module's `prepare`. If the agent was withdrawn while it ran, its result goes straight to `abort`. */
   #prepare(part: Part): void {
     const { actions, calls, columns, now } = this.#options;
     const { action, agent } = part;
@@ -252,7 +264,10 @@ export class TwoPhase {
     );
   }
 
-  /** Takes an agent out unless its `commit` or `abort` has begun. `outcome` applies if it was prepared. */
+  /**
+   * Takes an agent out of the operation, unless its `commit` or `abort` has begun. A prepared agent's `abort` is called, and it
+   * ends with `outcome`. An agent that is still preparing ends as `missed`.
+   */
   #withdraw(part: Part, outcome: 'aborted' | 'missed', reason: Cancelled): void {
     if (part.state !== 'preparing' && part.state !== 'prepared') return;
     const isPrepared = part.state === 'prepared';

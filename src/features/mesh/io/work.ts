@@ -28,7 +28,7 @@ export interface AgentCall {
   readonly idempotencyKey: string;
   /** A 32-bit hash of the broadcasts that this agent has received; 0 after a restart. */
   readonly context: number;
-  /** Number of earlier broadcasts that are no longer retained, so this agent will never receive them. */
+  /** The number of earlier broadcasts that are no longer retained, so this agent will never receive them. */
   readonly leftOut: number;
   /** True for an earlier broadcast that the agent missed or lost in a restart. Only the default export receives those. */
   readonly replay: boolean;
@@ -111,6 +111,7 @@ export async function loadWork(name: WorkName, classOf: (agent: number) => numbe
 
 type Exports = Readonly<Record<string, unknown>>;
 
+/** Validates a module's exports. The functions of `AgentActions` may be named exports or properties of the default export. */
 export function moduleWork(name: string, module: Exports): Work {
   const call = typeof module['default'] === 'function' ? (module['default'] as AgentProgram) : null;
   const holders = [module, call === null ? (module['default'] as Exports | null | undefined) : null];

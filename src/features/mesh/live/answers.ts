@@ -10,7 +10,7 @@ interface Batch {
   /** The phase's id: `<operation>#<phase>`. */
   readonly operation: string;
   readonly agents: readonly number[];
-  /** For standbys: the agents that they answer for. */
+  /** If some of `agents` are standbys that fill in for others: the invited agent that each one answers for. */
   readonly owners?: readonly number[] | undefined;
   readonly answers: readonly string[];
 }
@@ -32,6 +32,7 @@ export class Answers {
     this.#operations.delete(operation);
   }
 
+  /** Adds answers to an open operation. Only the first answer for each invited agent counts. */
   add({ operation: phase, agents, owners = agents, answers }: Batch): void {
     const collected = this.#collectedFor(phase);
     if (collected === undefined) return;
@@ -52,7 +53,10 @@ export class Answers {
     return Buffer.byteLength(answer) > STRING_BYTES_MAX ? null : answer;
   }
 
-  /** Groups equal answers with their counts, most frequent first. A pipeline has only those of the last stage that answered. */
+  /**
+   * Groups equal answers with their counts, most frequent first. In a pipeline, where each phase is a stage, only the last stage
+   * that answered is used.
+   */
   grouped(operation: string, isPipeline: boolean): mesh.Result['answers'] {
     const phases = [...(this.#operations.get(operation)?.phases.values() ?? [])];
     const all = (isPipeline ? phases.slice(-1) : phases).flatMap((each) => [...each.values()]);

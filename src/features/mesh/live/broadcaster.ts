@@ -1,7 +1,11 @@
 /**
- * Serializes the broadcasts of a running mesh, replays them to agents that missed them, and saves each agent's progress. That
- * progress is its "context", a hash chain over the broadcasts that it has received. T is a broadcast's target time, at which the
- * agents commit it.
+ * Runs the broadcasts of a running mesh one at a time, replays them to agents that missed them (a "catch-up"), and saves each
+ * agent's progress. That progress is its "context", a hash chain over the broadcasts that it has received. An agent is "behind"
+ * if its context differs from that of the `BroadcastHistory`. T is a broadcast's target time, at which the agents commit it.
+ *
+ * `hosts.columns` has the agents' state in shared memory: their `context`, their number of commits (`done`), and whether they are
+ * `alive` or halted (`held`). A mesh-wide broadcast uses the command `sync`. A broadcast to selected agents uses `record`, and is
+ * not part of the history.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { type MeshStatus, HUMAN } from '../core/index.ts';
@@ -25,7 +29,7 @@ export class Broadcaster {
   #history = new BroadcastHistory();
   /** Broadcasts build on each other, so they and catch-ups run one at a time. */
   #queue: Promise<unknown> = Promise.resolve();
-  /** Agents that could not be caught up. They are skipped until something changes. */
+  /** Agents that could not be caught up. They are skipped until a catch-up that retries them. */
   readonly #unreachable = new Set<number>();
   #recovered: Promise<void> | null = null;
   #saveTimer: NodeJS.Timeout | null = null;
@@ -43,12 +47,14 @@ export class Broadcaster {
     return this.#history;
   }
 
+  /** Loads the history and the agents' progress from the snapshot that the previous mesh saved, if there is one. */
   recall(): void {
     const { home, started, hosts, work } = this.#parts;
     const snapshot = readSnapshot(home, started);
     if (snapshot === null) return;
     this.#history = new BroadcastHistory(snapshot.context, snapshot.said, snapshot.leftOut);
-    // A module's memory ended with the process, so its agents get the retained broadcasts again.
+    // Restore the contexts only for synthetic agents, for which `usualMs` is not null. A module's memory ended with the process,
+    // so its agents must get the retained broadcasts again.
     if (usualMs(work) !== null) hosts.columns.context.set(fromBase64(snapshot.contexts));
     hosts.columns.done.set(fromBase64(snapshot.done));
   }
@@ -65,6 +71,7 @@ export class Broadcaster {
     return this.#enqueue(() => this.#broadcast(text, options));
   }
 
+  /** Replays missed broadcasts once the mesh has recovered. The returned promise waits at most `SETTLED_MS_MAX` for that. */
   catchUp(healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     this.#recovered ??= this.#untilRecovered().finally(() => (this.#recovered = null));
     return withTimeout(this.#recovered.then(() => this.#enqueue(() => this.#deliverMissed(true, healed))));
@@ -96,7 +103,9 @@ export class Broadcaster {
     await this.#deliverMissed(false);
     const before = this.#history.context;
     const outcome = await this.#operations.run('sync', 'pipelined', { text, context: before }, options);
-    // Recipients commit at T even if a busy machine has not reported it yet, unless the operation was aborted before T.
+    // Add the broadcast to the history unless it never started, was aborted or stopped between phases. The count of commits is
+    // not enough to tell, because agents commit at T even if a busy machine has not reported that yet. `outcome.picture` has the
+    // counts, and `outcome.timed` is false if there was no T.
     const isAborted = outcome.result.phases.every(({ status }) => status === 'ABORTED');
     if (outcome.picture === null || (isAborted && outcome.picture.committed === 0)) return outcome;
     if ((isAborted && !outcome.timed) || stoppedAfter(outcome.result, options.strategy) !== null) {
@@ -110,7 +119,7 @@ export class Broadcaster {
     return outcome;
   }
 
-  /** Rolls back a broadcast that stopped part-way. */
+  /** Resets the context of the agents that committed a broadcast which then stopped part-way. */
   #rollBack(before: number, text: string): void {
     const { context } = this.#parts.hosts.columns;
     const after = nextContext(before, text);
@@ -122,7 +131,7 @@ export class Broadcaster {
     const { home, started } = this.#parts;
     this.#saveTimer ??= setTimeout(() => {
       this.#saveTimer = null;
-      // A full disk is reported by the mesh's store.
+      // Ignore a failed save. If the disk is full, the mesh's own store fails too and reports that.
       this.#saved = saveSnapshot(home, started, this.snapshot()).catch(() => {});
     }, SAVE_DELAY_MS);
   }
@@ -161,15 +170,15 @@ export class Broadcaster {
   }
 
   /**
-   * Replays missed broadcasts to the agents that are behind. With `again`, it also retries those that could not be reached last
-   * time.
+   * Replays missed broadcasts to the agents that are behind. With `retriesUnreachable`, it also retries those that could not be
+   * reached last time. An agent in `healed` whose context is not in the history starts again from the empty context.
    */
   async #deliverMissed(again = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     if (again) this.#unreachable.clear();
     const { context } = this.#parts.hosts.columns;
     const isKnown = (each: number): boolean => each === this.#history.context || this.#history.missedBy(each) !== null;
     for (const agent of healed) if (!isKnown(context[agent]!)) context[agent] = 0;
-    // Busy agents are caught up afterwards.
+    // Agents that are in a module call are left for a later catch-up.
     const reachable = this.#behind().filter((agent) => !this.#unreachable.has(agent));
     const behind = reachable.filter((agent) => !this.#parts.hosts.isBusy(agent));
     if (behind.length < reachable.length) this.#catchUpSoon();

@@ -1,6 +1,6 @@
 /**
  * Applies halts (signed stop orders in the shared halt record) to a running mesh. It freezes each order's scope, interrupts the
- * agents that are running, and acknowledges the order.
+ * agents that are running, and acknowledges the order. An acknowledgement lists what was stopped by name, such as `agent/812`.
  */
 import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { mesh } from '../../../core/contracts/index.ts';
@@ -16,7 +16,10 @@ export class Halts {
   readonly #parts: MeshParts;
   readonly #operate: (request: Omit<mesh.Operate, 'by'>) => Promise<Json>;
   #halts: HaltWatch | null = null;
-  /** Active halt orders by id. Ending one leaves the others in force. */
+  /**
+   * Active orders by id. `isHalt` is true if the order also aborts work in progress, and false if it only freezes its target.
+   * Ending one order leaves the others in force.
+   */
   readonly #orders = new Map<string, { readonly target: string; readonly isHalt: boolean }>();
 
   constructor(parts: MeshParts, operate: (request: Omit<mesh.Operate, 'by'>) => Promise<Json>) {
@@ -40,11 +43,11 @@ export class Halts {
     const orders = this.#orders;
     const apply = (action: 'freeze' | 'thaw', target: string): void => void this.#operate({ action, target }).catch(() => {}); // fails only during shutdown
     const { hosts } = this.#parts;
-    /** Agents that were running user code, by the name used in the acknowledgement. */
+    /** The agents that were running user code when they were halted, by their name in the acknowledgement. */
     const interrupted = new Map<string, readonly number[]>();
     /**
-     * Stops the scope. Returns the names to acknowledge: idle agents as a group, the first busy ones singly, the rest as a
-     * group.
+     * Stops the scope, and returns the names for the acknowledgement. All idle agents share one name. The first `NAMED_MAX` busy
+     * agents get a name each, and the other busy agents share one.
      */
     const stop = (id: string, scope: string, isHalt: boolean): readonly string[] => {
       const target = scopeToTarget(scope);
@@ -63,6 +66,7 @@ export class Halts {
       }
       return [...(idle === 0 ? [] : [`${idle} agents of ${target}`]), ...names];
     };
+    // Ends an order. Targets may overlap, so the remaining orders are applied again, and agents that they halt stay halted.
     const release = (id: string): void => {
       const ended = orders.get(id);
       if (ended === undefined) return;
@@ -80,6 +84,7 @@ export class Halts {
       { path, who: 'mesh', scopes: ['mesh'] },
       {
         halt: (halt) => stop(halt.id, halt.scope, abortsWork(halt)),
+        // The names that have not stopped yet: busy agents whose call still runs, and idle ones while a commit is in progress.
         left: (names) =>
           names.filter((name) => interrupted.get(name)?.some((agent) => hosts.goesOn(agent)) ?? hosts.isCommitting),
         over: ({ id }) => release(id),

@@ -1,6 +1,8 @@
 /**
  * The delegated work of a running mesh: tasks for one agent, pipelines of such tasks, jobs that run external programs, and
- * questions to people on call.
+ * questions to people on call. A task is a mesh operation that picks an agent by capability. If that capability has an external
+ * program (`parts.programs`), a job then runs the program for the agent. The job actor on the root host tracks the jobs and the
+ * questions.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../../core/kernel/index.ts';
@@ -63,6 +65,7 @@ export class Jobs {
     return this.#assign({ text: detail, capability: 'judgment', everybody: true, scopes: [], answer_by: Date.now() + minutes });
   }
 
+  /** Waits for the job and any later pipeline stages, and returns the final result. */
   async finished(job: number): Promise<Job> {
     const ended = await this.#ended(job);
     const next = await this.stageAfter(job);
@@ -86,6 +89,7 @@ export class Jobs {
     return this.#query({ ask: 'people', now: Date.now() });
   }
 
+  /** Puts a person on call. Each person occupies one agent of class F, the class reserved for people. */
   async onCall(person: Omit<mesh.OnCall, 'agent' | 'offset_min'>): Promise<Json> {
     const taken = await this.people();
     const own = taken.find(({ name }) => name === person.name)?.agent;
@@ -103,7 +107,10 @@ export class Jobs {
     return this.#parts.root.say(mesh.CancelIntent, { job });
   }
 
-  /** Runs one pipeline stage, and starts the next when its job is done. */
+  /**
+   * Runs the first of the given pipeline stages, and starts the next when its job is done. `before` is the previous stage's
+   * answer.
+   */
   async #stage(text: string, before: string, [capability, ...rest]: readonly string[], options: WorkOptions): Promise<Begun> {
     const outcome = await this.delegate(before === '' ? text : `${text}\n\n${before}`, { ...options, capability: capability! });
     if (rest.length === 0 || outcome.result.status !== 'SUCCESS') return outcome;
@@ -117,7 +124,7 @@ export class Jobs {
     return outcome;
   }
 
-  /** Starts a job for each agent that committed. */
+  /** If the capability has an external program, starts a job for each agent that committed the operation (`picture.agents`). */
   async #startJobs(
     text: string,
     capability: string | undefined,
@@ -134,7 +141,7 @@ export class Jobs {
       const job = await this.#assign({ text, capability, agent, scopes, answer_by: Date.now() + timeoutMs });
       if (typeof job === 'string') continue;
       started.push(job);
-      // The host's next heartbeat reports the agent as busy, so routing prefers others.
+      // Raise the agent's queue depth while the job runs. The next heartbeat reports that, so routing prefers other agents.
       const { depth } = this.#parts.hosts.columns;
       depth[agent]! += 1;
       void this.#parts.jobs.of(job.job).then(() => (depth[agent] = Math.max(0, depth[agent]! - 1)));

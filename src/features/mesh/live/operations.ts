@@ -9,8 +9,9 @@ import { operationTiming } from './timing.ts';
 
 /** Every operation reports a result within this time, whatever happens to it. */
 const RESULT_MS_MAX = 60_000;
-/** How long an operation may wait for a degraded mesh. Crashed agents are normally back within 5 s. */
+/** How long an operation may stay queued while the mesh is degraded. Crashed agents are normally back within 5 s. */
 const WAITS_MS = 10_000;
+/** The name of operations that replay a broadcast to agents that missed it. */
 export const CATCH_UP = 'catch-up';
 
 export class Operations {
@@ -22,6 +23,10 @@ export class Operations {
     this.#closed.promise.catch(() => {}); // reported to callers that await a result
   }
 
+  /**
+   * Runs one operation and returns its result. `verb` is the command, such as `observe` for a question, and `name` starts the
+   * operation's id. Rejects if the mesh fails or closes, if `onAnswer` throws, or if no result arrives in time.
+   */
   async run(
     verb: mesh.Begin['verb'],
     defaultStrategy: mesh.Begin['strategy'],
@@ -31,14 +36,15 @@ export class Operations {
   ): Promise<Told> {
     const { strategy = defaultStrategy, stages, where, capability, priority, at, approvedBy, lateCost } = options;
     const { root, hosts, waiting, answers, failed, picture } = this.#parts;
-    // Agents that catch up on a broadcast need no new decision.
+    // `module` describes the user's module, or is null for synthetic agents. A catch-up repeats a broadcast that is already
+    // decided, so it never uses the two-phase protocol.
     const module = name === CATCH_UP && hosts.module !== null ? { twoPhase: false } : hosts.module;
     const timing = operationTiming(module, verb, defaultStrategy, options);
     const operation = `${name}-${randomBytes(6).toString('hex')}`;
     const { promise, resolve } = Promise.withResolvers<mesh.Result>();
     waiting.set(operation, resolve);
     const timer = Promise.withResolvers<never>();
-    timer.promise.catch(() => {}); // it can reject while `say` still waits for the commit, before anything awaits it
+    timer.promise.catch(() => {}); // it can reject while `root.say` is still sending the request, before anything awaits it
     answers.open(operation, (answer) => {
       try {
         void Promise.resolve(options.onAnswer?.(answer)).catch(timer.reject);
@@ -46,7 +52,8 @@ export class Operations {
         timer.reject(error);
       }
     });
-    const phases = stages?.length ?? resolveStrategy({ strategy })?.phases.length ?? 1; // the contract rejects an unknown strategy
+    // An unknown strategy has no phases here, and is rejected when the request is sent.
+    const phases = stages?.length ?? resolveStrategy({ strategy })?.phases.length ?? 1;
     const within = RESULT_MS_MAX + untilT(at) + phases * ((timing.window_ms ?? 0) + (timing.timeout_ms ?? 0));
     const timeout = setTimeout(
       () =>
@@ -75,7 +82,7 @@ export class Operations {
       });
       const result = await Promise.race([timer.promise, promise, failed, this.#closed.promise]);
       hosts.flushAnswers();
-      await Promise.race([timer.promise, Promise.resolve()]); // `onAnswer` may just have thrown
+      await Promise.race([timer.promise, Promise.resolve()]); // `onAnswer` may have thrown on the answers that were just flushed
       return {
         result: module === null ? result : { ...result, answers: answers.grouped(operation, strategy === 'pipeline') },
         picture: picture.operation(operation),

@@ -40,35 +40,42 @@ const TREE_MS_MAX = 200;
 const FORWARD_MS = 30;
 
 export interface MeshParts {
+  /** The host of the mesh's actors. `hosts` supervises the worker threads that run the agents. */
   readonly root: OpenHost;
   readonly hosts: AgentHosts;
   readonly places: MeshPlacement;
+  /** Live monitoring data: each agent's state and the recent operations. */
   readonly picture: MeshMonitor;
   readonly counters: Metrics;
+  /** By operation id: the callback of the caller that waits for its result. */
   readonly waiting: Map<string, (result: mesh.Result) => void>;
   readonly answers: Answers;
   readonly jobs: JobWaiters;
+  /** The capabilities that have an external program. `running` runs those programs. */
   readonly programs: readonly string[];
   readonly running: MeshPrograms;
+  /** Rejects if the root host fails. */
   readonly failed: Promise<never>;
   readonly home: string;
-  /** Number of agents at start-up, which names the store. */
+  /** The number of agents at start-up. The store's directory is named after it. */
   readonly started: number;
   readonly work: WorkName;
+  /** Removes the state directory if it is a temporary one. */
   readonly clean: () => void;
 }
 
 /** `onAlarm` receives alerts that should page a person. */
 export async function startMesh(options: MeshOptions, onAlarm: (detail: string) => void): Promise<MeshParts> {
   const { agents = 30_000, hosts: count = 2, work = 'none', programs = {} } = options;
-  // Affects the whole process. An operation's typed arrays count towards heap growth, so by default every fifth operation would
-  // pay for a full collection of about 5 ms.
+  // Lets the heap grow further between full garbage collections, in the whole process. An operation's typed arrays count towards
+  // heap growth, so by default every fifth operation would pay for a full collection of about 5 ms.
   setFlagsFromString('--heap-growing-percent=300');
   // Each mesh size has its own store, because agent numbers do not carry over.
   const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-mesh-'));
   const shape = shapeForAgents(agents);
   const me = meshAddress(0);
-  const usual = usualMs(work) ?? usualMs('none')!; // a module's time is learned from its real calls
+  // The expected work time by agent class; a user's module has none, and its time is learned from real calls.
+  const usual = usualMs(work) ?? usualMs('none')!;
   const layout: MeshLayout = {
     shape,
     classCounts: defaultClassCounts(agents),
@@ -80,7 +87,8 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
   };
   const places = new MeshPlacement(layout);
-  // The actor has its own topology. This shared copy of the agents' classes follows the same growth records.
+  // Each agent's latency class, in memory shared with the worker threads. The actor keeps a topology of its own, so `onCommitted`
+  // below updates this array and `places` from the actor's records.
   const classOf = new Uint8Array(new SharedArrayBuffer(AGENTS_MAX));
   classOf.set(places.topology.classOf.subarray(0, agents));
   const counters = new Metrics();
@@ -150,6 +158,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
           // Resolve the caller only now, so that the result and its ledger entry are both durable.
           if (table === 'result' && value !== null) waiting.get(key)?.(JSON.parse(value) as mesh.Result);
           if (table === 'job' && value !== null) jobs.heard(JSON.parse(value) as Job);
+          // The table `home` records clusters that moved to another host, and `growth` records added agents.
           if (table === 'home' && value !== null) places.move(Number(key), JSON.parse(value) as number);
           if (table !== 'growth' || value === null) continue;
           const growth = JSON.parse(value) as mesh.Grow;

@@ -1,7 +1,13 @@
 /**
- * Turns the caller's options into the timing, deadline and quorum of a mesh operation. The `timing` is absent if the agents
- * commit at a predicted or given target time, and `at-once` if the calls to the user's module are simply awaited. For a two-phase
- * module it is `decided` with a given target time, and `decided-open` if that is chosen once the agents are prepared.
+ * Turns the caller's options into the timing, deadline and quorum of a mesh operation. The result's `timing` field says when
+ * agents commit:
+ *   absent          at a predicted or given target time
+ *   `at-once`       as soon as their call to the user's module returns; `window_ms` is then the time limit
+ *   `decided`       for a two-phase module (one that exports `commit`): at the given target time, after a vote
+ *   `decided-open`  like `decided`, but the target time is chosen once the agents are prepared
+ *
+ * The command `observe` is a question and `act` is a task. `hedge` is the number of extra calls allowed to standby agents, per
+ * thousand agents.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { AskOptions } from './types.ts';
@@ -19,7 +25,10 @@ const HEDGE_BUDGET = 0.1;
 
 type Timing = Pick<mesh.Begin, 'timing' | 'window_ms' | 'timeout_ms' | 'grace_ms' | 'hedge' | 'quorum'>;
 
-/** `module` is null for synthetic agents. The third argument is the calling method's default strategy. */
+/**
+ * `module` is null for synthetic agents, which run no user code. `defaultStrategy` is that of the calling method; `direct` and
+ * `pipeline` give a task to one agent at a time.
+ */
 export function operationTiming(
   module: { readonly twoPhase: boolean } | null,
   command: mesh.Begin['verb'],
@@ -29,7 +38,7 @@ export function operationTiming(
   const { at, windowMs, timeoutMs, minutes, quorum, hedge = false } = options;
   const isTask = defaultStrategy === 'direct' || defaultStrategy === 'pipeline';
   const limit = timeoutMs ?? (minutes === undefined ? undefined : taskMs(minutes));
-  // Parallel operations use the standard window unless the caller chose the strategy.
+  // If `parallel` is only the method's default strategy, use the standard commit window instead of that strategy's wide one.
   const standard = options.strategy === undefined && defaultStrategy === 'parallel' ? WINDOW_MS : undefined;
   const window = windowMs ?? (isTask ? (limit ?? taskMs()) : standard);
   const timed: Timing = {
@@ -41,6 +50,8 @@ export function operationTiming(
     return { ...timed, hedge: 0, timing: at === undefined ? 'decided-open' : 'decided', timeout_ms: limit ?? PREPARE_MS };
   if (at !== undefined) return { ...timed, hedge: 0 };
   const budget = hedge === false ? 0 : hedge === true ? HEDGE_BUDGET : (hedge.budget ?? HEDGE_BUDGET);
+  // How long to wait for the remaining agents after the quorum: not at all if the caller set a quorum, until the time limit
+  // (undefined) if the caller set a limit, and otherwise for the default grace period.
   const grace = quorum === undefined ? (limit === undefined ? (GRACE_MS[command] ?? GRACE_MS_MIN) : undefined) : 0;
   return {
     ...timed,

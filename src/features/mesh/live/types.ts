@@ -1,5 +1,6 @@
 /**
  * The public options and results of a running mesh: thousands of numbered agents that commit operations at a common target time.
+ * A "module" is the user's code that the agents run, given by the option `work`.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Job } from '../core/index.ts';
@@ -28,7 +29,7 @@ export interface MeshOptions {
   /** Working directory of programs. Default: the current directory. */
   readonly place?: string;
   /**
-   * By default, start-up measures the path to every agent and calls no user code. `true` also calls a `work` module five
+   * By default, start-up measures the message delay to every agent and calls no user code. `true` also calls a `work` module five
    * times per agent with the text `measure`; `false` measures nothing.
    */
   readonly measured?: boolean;
@@ -40,8 +41,9 @@ export interface MeshOptions {
 export type Where = mesh.Where;
 
 /**
- * Delivery order: one target time for all (`pipelined`, or `parallel` with a wider window and a lower quorum),
- * coordinators then leads then the rest (`wave`), or class by class (`priority-first`).
+ * The order in which agents are reached. `pipelined` uses one target time for all, and `parallel` does too, with a wider window
+ * and a lower quorum. `wave` reaches the sector coordinators, then the cluster leads, then the rest. `priority-first` goes
+ * through the agents' latency classes one by one.
  */
 export type Cascade = 'pipelined' | 'parallel' | 'wave' | 'priority-first';
 
@@ -59,18 +61,20 @@ export interface AskOptions {
   readonly at?: number;
   /** How far from the target time a commit still counts, in milliseconds. Default: 50, or 500 for `ask`. */
   readonly windowMs?: number;
-  /** Cost of a late agent relative to one that waits. Higher values send earlier. Default: 32. */
+  /** The cost of an agent being late, relative to a cost of 1 for being ready early. Higher values send earlier. Default: 32. */
   readonly lateCost?: number;
   /** Name of the approving person, which a severely degraded mesh requires. */
   readonly approvedBy?: string;
   /**
-   * How many agents are enough: a share above 0 and up to 1, or `{ count }`. Calls to a module without a target time return
-   * as soon as it is reached. Default: the strategy's share, and the remaining agents are waited for.
+   * How many agents are enough: a share above 0 and up to 1, or `{ count }`. An operation that calls a module and has no target
+   * time returns as soon as this quorum is reached. By default the strategy's share applies, and the remaining agents are waited
+   * for.
    */
   readonly quorum?: number | { readonly count: number };
   /**
-   * Time limit for a module's calls, or for its prepares with an automatic target time, in milliseconds; at most 30 minutes.
-   * Default: 2 minutes for a question, 10 for prepares, 30 for `delegate`, and otherwise 30 seconds.
+   * The time limit for a module's calls in milliseconds, at most 30 minutes. For a module with `prepare` and `commit`, it limits
+   * `prepare` if `at` is not set. Default: 2 minutes for a question, 10 for `prepare`, 30 for `delegate`, and otherwise 30
+   * seconds.
    */
   readonly timeoutMs?: number;
   /** The time limit in minutes, if `timeoutMs` is not set. */
@@ -82,8 +86,8 @@ export interface AskOptions {
   /** Declares that a module may be asked the same question twice, which `hedge` requires. Default: false. */
   readonly idempotent?: boolean;
   /**
-   * For `ask` without `at`: gives the slowest calls to a standby agent too, and takes the first answer. `budget` is the
-   * largest share of extra calls (default: 0.1). Default: false.
+   * For `ask` without `at`: repeats the slowest calls on another agent, and takes the first answer. `budget` is the largest share
+   * of extra calls (default: 0.1). Default: false.
    */
   readonly hedge?: boolean | { readonly budget?: number };
 }

@@ -1,6 +1,10 @@
 /**
  * The members of one node (a "sector") of a fleet's mesh: which are connected, how long each takes to prepare for an operation,
- * and which are quarantined. A member's "lead" is how far ahead of a deadline it must start preparing.
+ * and which are quarantined (not invited until they are healed). Members are grouped into `Clusters`. Each cluster and the sector
+ * has a circuit breaker, which is "tripped" until its `openUntil` time.
+ *
+ * A member's "lead" is how far ahead of a deadline it must start preparing: its usual prepare time multiplied by a learned safety
+ * ratio.
  */
 import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
 import { CLUSTER } from '../breakers.ts';
@@ -15,7 +19,9 @@ const FAULTS_BEFORE_QUARANTINE = 3;
 const TAU = 0.99;
 /** Added before ratios are taken, so that scheduling noise on a very short `prepare` does not lengthen the lead of a long one. */
 const NOISE_MS = 20;
+/** The safety ratio before any has been learned. */
 const PRIOR_RATIO = 1.3;
+/** The weight of a new sample in a member's usual prepare time. */
 const LEVEL_GAIN = 0.3;
 const NO_LABELS = Object.freeze({});
 
@@ -26,6 +32,7 @@ export interface Member {
   readonly labels: Readonly<Record<string, string>>;
   /** For each action, its usual prepare time; NaN until it has been measured. */
   readonly measuredMs: number[];
+  /** The prepare time that the member declared when it joined. It is used until there is a measurement. */
   declaredMs: number | undefined;
   /** The number of faults since its last commit. */
   faults: number;
@@ -38,8 +45,8 @@ export function isQuarantined(member: Member): boolean {
 }
 
 /**
- * Removes the text that the member supplied. It may quote an end user's data, which an erasure would not find in the sector's
- * record.
+ * Removes the text that the member supplied from a quarantine that is about to be stored. The text may quote an end user's data,
+ * and erasure does not search the sector's record.
  */
 function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
   if (conflict === undefined) return { reason };
@@ -62,9 +69,12 @@ export class Roster {
   readonly #members = new Map<string, Member>();
   /** Quarantines by member name, whether or not the member is connected. */
   readonly #quarantines = new Map<string, Quarantine>();
-  /** For each member that left a tripped cluster, that breaker's `openUntil`. */
+  /**
+   * For each member that left a cluster whose breaker was tripped: the breaker's `openUntil`. It applies again if the member
+   * rejoins.
+   */
   readonly #tripped = new Map<string, number>();
-  /** By `durationGroup`, the tracked quantile of log(measured / usual), which the members of a group share. */
+  /** The logarithm of the safety ratio of each `durationGroup`. It tracks the `TAU` quantile of log(measured / usual). */
   readonly #spreads = new Map<string, { logRatio: number; samples: number }>();
 
   constructor(node = 'local') {
@@ -125,7 +135,7 @@ export class Roster {
     for (const name of this.#members.keys()) if (this.leave(host, name)) this.#lost.set(name, now);
   }
 
-  /** Closes the selected members' breakers, and returns those whose quarantine it ends. */
+  /** Closes the breakers of the selected members and ends their quarantines. Returns the members that were quarantined. */
   heal(selection: MemberSelection): Member[] {
     const selected = this.select(selection);
     const { sector } = this.clusters;
@@ -153,7 +163,10 @@ export class Roster {
     return [...this.#quarantines.keys()].filter((name) => !this.#members.has(name));
   }
 
-  /** Quarantines a member by name, because it may have left since it was invited, and may have joined again. */
+  /**
+   * Quarantines a member under its name. The member may have left and rejoined since it was invited, so the current member of
+   * that name is updated too.
+   */
   isolate(member: Member, quarantine: Quarantine): void {
     this.#quarantines.set(member.name, quarantine);
     member.quarantine = (this.#members.get(member.name) ?? member).quarantine = quarantine;
@@ -199,7 +212,7 @@ export class Roster {
     });
   }
 
-  /** Learns from a member's report. Returns true if that quarantines it. */
+  /** Updates a member's prepare time and fault count from its result. Returns true if the member is newly quarantined. */
   observe(member: Member, action: string, result: HostResult): boolean {
     const index = member.actions.indexOf(action);
     if (result.prepareMs !== undefined)
@@ -214,7 +227,7 @@ export class Roster {
     else if (result.fault !== undefined) member.faults += 1;
     if (member.faults >= FAULTS_BEFORE_QUARANTINE) {
       const last = result.fault === 'hung' ? 'it did not return in time' : result.reason;
-      // This quarantine is not stored by name, so a member that is fixed and restarted is invited again.
+      // This quarantine is not added to `#quarantines`, so a member that is fixed and restarted is invited again.
       member.quarantine = { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` };
     }
     return isQuarantined(member);
@@ -236,7 +249,7 @@ export class Roster {
     return [...this.#members.values()].filter(({ name, cluster }) => names.has(name) || names.has(cluster.name));
   }
 
-  /** Returns the member's new usual time. */
+  /** Updates the group's safety ratio from one measured prepare time, and returns the member's new usual time. */
   #learn(action: string, usualMs: number, sampleMs: number): number {
     if (Number.isNaN(usualMs)) return sampleMs;
     const group = durationGroup(action, usualMs);

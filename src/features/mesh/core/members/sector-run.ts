@@ -1,6 +1,10 @@
 /**
- * One two-phase operation in the coordinator of a node (a "sector") of a fleet's mesh. It forwards the root's plan and decision
- * to the processes that host the members, and aggregates their votes and reports for the root.
+ * One two-phase operation in the coordinator of a node (a "sector") of a fleet's mesh. It answers the root's invitation with an
+ * `Offer`, which says how many members take part and how long they need. It then forwards the root's plan and decision to the
+ * processes that host the members, and aggregates their votes and reports for the root.
+ *
+ * If the root fails, a later root takes over, but keeps all times on the clock of the first root. The members' results also
+ * update the sector's `Roster`: prepare times, circuit breakers and quarantines.
  */
 import type { ClockEstimate } from '../clock-bound.ts';
 import { conflictPriority } from '../conflicts.ts';
@@ -27,7 +31,7 @@ import type { MemberResult } from './types.ts';
 
 /** How long a connected host may overrun its own time limits before its report is given up. */
 const REPORT_GRACE_MS = 30_000;
-/** How long an operation that no root has released is kept after its end. */
+/** How long a finished operation is kept if no root releases it. A root does so once it has stored the result. */
 const RETENTION_MS = 600_000;
 
 export type RootLink = Uplink<SectorToRoot, RootToSector>;
@@ -47,6 +51,7 @@ interface Group {
   readonly results: MemberResult[];
   prepared: number;
   declined: number;
+  /** Whether the host was sent a decision to commit. */
   mayCommit: boolean;
 }
 
@@ -55,14 +60,16 @@ export class SectorRun {
   /** The link over which the invitation came. */
   readonly via: RootLink;
   readonly offer: Offer;
+  /** When the coordinator drops this operation even without a release. */
   forgetAt: number;
   readonly #sector: Sector;
   readonly #action: string;
   readonly #groups = new Map<string, Group>();
+  /** The links to roots that wait for the report, each with the decision that it sent. */
   readonly #reportTo = new Map<RootLink, Decide>();
   /** The calls that the breakers have not counted yet. */
   readonly #calls: { readonly cluster: Cluster; readonly isFault: boolean }[] = [];
-  /** The clock of the root that began the operation, and when it was read. It translates the times that a later root sends. */
+  /** The first root's clock offset, and when it was read. It also converts the times that a later root sends. */
   #origin: ClockEstimate & { readonly at: number };
   #plan: { readonly commitTimeoutMs: number } | undefined;
   #isDecided = false;
@@ -100,13 +107,15 @@ export class SectorRun {
     const asked = new Set(selection.members);
     const present = new Set(asked.size === 0 ? [] : invited.flatMap(({ name, cluster }) => [name, cluster.name, sectorName]));
     const found = [...asked].filter((name) => present.has(name));
-    // A quarantined member that is asked for by name counts as invited and missed instead.
+    // `quarantined` counts the matching members that a quarantine or a breaker kept out. Those requested by name are left out of
+    // it, because the root counts them as invited and missed.
     const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !asked.has(name)).length;
     const quarantined = countUnnamed(matching) - countUnnamed(invited);
     const health = { members, active, breaker };
     this.offer = { type: 'offer', run, invited: invited.length, quarantined, found, isCold, leadMs, downMs, health };
   }
 
+  /** Returns the state that a later root needs to continue the vote, or null if this sector cannot continue. */
   resume(from: RootLink, now: number): Resumed['state'] {
     if (from !== this.via || this.#isDecided) return null;
     const shiftMs = this.#origin.offsetMs - from.link.clock(now).offsetMs;
@@ -223,6 +232,7 @@ export class SectorRun {
     this.#reportTo.clear();
   }
 
+  /** Called before the operation is dropped. Emits the outcomes of this sector's members, except `missed` and `unknown`. */
   conclude(): void {
     if (this.#plan === undefined) return;
     const outcomes = [...this.#groups.values()]
@@ -236,15 +246,21 @@ export class SectorRun {
     return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
   }
 
+  /**
+   * Returns the offset of the first root's clock, on which T is given. `isOwn` means that the first root sent the decision.
+   * Otherwise `shiftMs`, if known, is the first root's clock minus the sender's.
+   */
   #decisionClock(from: RootLink, { isOwn, shiftMs }: Decide, now: number): ClockEstimate & { readonly at: number } {
     const [live, origin] = [from.link.clock(now), this.#origin];
     if (isOwn) return { ...live, at: now };
     if (shiftMs === undefined) return origin;
-    // Using the current root's clock keeps the sectors in step, however far they have drifted since the first root was lost.
+    // Derive the offset from the current root's clock. All sectors then agree on T, however far they have drifted since the first
+    // root was lost.
     const offsetMs = live.offsetMs + shiftMs;
     return { offsetMs, boundMs: origin.boundMs + Math.abs(offsetMs - origin.offsetMs), at: origin.at };
   }
 
+  /** Applies a member's result to the roster. A reported conflict quarantines the member at once. */
   #observe(member: Member, reported: HostResult, now: number): void {
     const { roster, emit, redactReason } = this.#sector;
     const { reason } = reported;
@@ -274,6 +290,7 @@ export class SectorRun {
     return [...this.#groups].filter(([, group]) => group.results.length < group.members.length);
   }
 
+  /** Gives this outcome to each member of the group that has no result yet. */
   #fill(group: Group, outcome: MemberResult['outcome'], reason: string): void {
     for (const { name } of group.members.slice(group.results.length))
       group.results.push({ name, node: this.#sector.node, outcome, reason });

@@ -26,7 +26,7 @@ export class SectorStore {
     this.#written = JSON.stringify(record ?? this.#roster.snapshot(now));
   }
 
-  /** Notes that the roster may have changed. */
+  /** Notes that the roster may have changed, so that the next `flush` compares it with the last write. */
   touch(): void {
     if (this.#written !== undefined) this.#checkAt = -Infinity;
   }
@@ -44,6 +44,7 @@ export class SectorStore {
     return !this.#isWriting;
   }
 
+  /** Handles the outcome of the write in progress. A failed write is retried. */
   stored(error: string | undefined, now: number): void {
     this.#isWriting = false;
     this.error = error;

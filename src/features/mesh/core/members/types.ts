@@ -78,7 +78,7 @@ export interface MemberConflict {
   readonly type: ConflictType;
   /** The member's description of it. */
   readonly detail: string;
-  /** The id of the operation. */
+  /** The id of the operation in which the conflict was reported. */
   readonly operation: string;
   /** When it was reported, in milliseconds since the epoch on its node's clock. */
   readonly at: number;
@@ -117,7 +117,10 @@ export interface Quarantine {
   readonly conflict?: MemberConflict;
 }
 
-/** What a sector keeps across restarts. Cluster names do not last, so a tripped cluster is stored as the names of its members. */
+/**
+ * What a sector keeps across restarts. Cluster names change with a restart, so a cluster whose breaker is open is stored as the
+ * names of its members.
+ */
 export interface SectorRecord {
   readonly quarantines: readonly (readonly [member: string, quarantine: Quarantine])[];
   readonly breakers: readonly (readonly [memberOrSector: string, openUntil: number])[];
@@ -125,9 +128,13 @@ export interface SectorRecord {
 
 export type SectorCounts = Pick<SectorHealthReport, 'members' | 'active' | 'breaker'>;
 
-/** The health of a fleet's acting agents and joined members. */
+/**
+ * The health of a fleet's mesh, whose members are the fleet's agents that take part in actions and the members that joined it.
+ */
 export interface MeshHealth {
-  /** Follows from the share of active members, and limits the actions that have a `priority`. */
+  /**
+   * The level of degradation, which follows from the share of active members. It restricts the actions that have a `priority`.
+   */
   readonly mode: Mode;
   /** The members of all sectors. */
   readonly members: number;
@@ -141,7 +148,10 @@ export interface MeshHealth {
   readonly conflicts: readonly MemberConflict[];
 }
 
-/** Lists the selected members. With `heal` or `quarantine`, it changes their state and lists those that changed. */
+/**
+ * A query that lists the selected members. With `heal` or `quarantine`, it ends or starts their quarantine, and lists those that
+ * changed. `query` is a number that the answer repeats.
+ */
 export interface SurveyRequest {
   readonly type: 'survey';
   readonly query: number;
@@ -170,9 +180,12 @@ export interface ActRequest extends MemberSelection {
   readonly at?: number;
   /** The share of invited members that must have prepared, from 0 to 1. Default 0.95. */
   readonly quorum?: number;
-  /** Default 50. */
+  /** How far from T a commit counts as inside the window, in milliseconds. Default 50. */
   readonly windowMs?: number;
-  /** The limit for preparing if T is automatic, and for `commit`. Default: 60,000 more than is predicted. */
+  /**
+   * The time limit in milliseconds for `commit`, and for preparing if `at` is not given. Default: 60,000, to which twice the
+   * predicted time is added for preparing.
+   */
   readonly timeoutMs?: number;
   /** Time allowed for stalls, on top of the measured delays. Default 100. */
   readonly marginMs?: number;
@@ -249,13 +262,16 @@ export interface ActResult {
   readonly windowMs: number;
   /** Exact counts. */
   readonly counts: ActCounts;
-  /** Nodes that did not answer the invitation or did not report. The latter's members count as `unknown` and are not listed. */
+  /**
+   * Nodes that did not answer the invitation or did not report. Members whose node did not report count as `unknown` and are not
+   * listed.
+   */
   readonly unreachable: readonly string[];
   /** Each member's outcome. */
   readonly members: readonly MemberResult[];
 }
 
-/** Stored before any member prepares. */
+/** The record that opens an operation: who was invited, and under which options. It is stored before any member prepares. */
 export interface BeginRecord {
   /** Identifies the one attempt that may run under this operation's id. */
   readonly run: string;
@@ -270,11 +286,14 @@ export interface BeginRecord {
   readonly quarantined: number;
   readonly unreachable: readonly string[];
   readonly outcomes?: 'all' | 'exceptions';
-  /** What another root needs to decide. Without it, that root aborts the operation. */
+  /**
+   * The options that a new root needs to finish the vote if the first root fails. Without them, the new root aborts the
+   * operation.
+   */
   readonly terms?: Pick<ActRequest, 'at' | 'quorum' | 'timeoutMs' | 'marginMs' | 'approvedBy'> & { readonly askedAt: number };
 }
 
-/** Stored before the decision is sent to any member. */
+/** The root's decision. It is stored before it is sent to any member. */
 export interface DecisionRecord {
   readonly decision: 'commit' | 'abort';
   /** T, on the clock of the root that began the operation. */
