@@ -515,8 +515,8 @@ export class Conductor {
   }
 
   /**
-   * Returns the earliest T that the required share of agents can meet, including the time to decide, and normally at most
-   * `maxDelayMs` ahead. A share above 99 % also needs time for standbys, the agents that fill in for those that do not reply.
+   * Returns the earliest T that the required share of agents can meet, including the time to decide. The last argument limits how
+   * far ahead T may be. A share above 99 % also needs time for standbys, the agents that fill in for those that do not reply.
    */
   #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, most: Millis): Millis {
     const { where } = rule;
@@ -630,7 +630,7 @@ export class Conductor {
         ? this.#endPhase(run, current, now, out)
         : this.#wake(run, current, current.due, out);
     }
-    // The rest handles `at-once`. `unfinished` counts the agents whose call may still return.
+    // The rest handles `at-once`. First count the agents whose call may still return.
     const open = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
     // Once the quorum has committed, the slower agents get only the grace period. A grace of 0 means to stop at once.
     if (isCounted && grace !== undefined && sum.committed >= needed)
@@ -654,7 +654,7 @@ export class Conductor {
     const isOpen = run.begin.timing === 'decided-open';
     const hasQuorum = ready >= needed;
     if (hasQuorum && isOpen) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
-    // With a quorum, decide at `commitDecisionAt`. Without one, abort now if it is out of reach, and otherwise wait until `due`.
+    // With a quorum, decide at the time computed here. Without one, abort now if it is out of reach, or else wait until `due`.
     const early = isOpen ? (transit === 0 ? now : current.due) : current.due - DECIDE_WITHIN_MS;
     const decideAt = hasQuorum ? early : sum !== null && ready + transit < needed ? now : current.due;
     if (now < decideAt) return this.#wake(run, current, decideAt, out);

@@ -76,9 +76,7 @@ export class Deliveries {
     return typeof answer === 'string' ? answer : '';
   }
 
-  /**
-   * Calls the module once. `overrides` replaces fields of its argument, and `graceMs` is the wait after its signal is aborted.
-   */
+  /** Calls the module once, with some fields of its argument overridden. `graceMs` is the wait after its signal is aborted. */
   async #call(delivery: Delivery, own: Partial<AgentCall>, deadline: () => number, graceMs: number): Promise<string> {
     const { agent, operation, verb, payload, context, at } = delivery;
     const controller = new AbortController();

@@ -170,8 +170,8 @@ export class Broadcaster {
   }
 
   /**
-   * Replays missed broadcasts to the agents that are behind. With `retriesUnreachable`, it also retries those that could not be
-   * reached last time. An agent in `healed` whose context is not in the history starts again from the empty context.
+   * Replays missed broadcasts to the agents that are behind. With `again`, it also retries those that could not be reached last
+   * time. An agent in `healed` whose context is not in the history starts again from the empty context.
    */
   async #deliverMissed(again = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     if (again) this.#unreachable.clear();

@@ -234,8 +234,8 @@ export class HostRun {
   }
 
   /**
-   * Enters the `closing` phase, and withdraws every member that has not been told to commit. `blamesSlowMembers` is true if time
-   * ran out waiting for members: a `prepare` that has run longer than expected then counts as the member's fault.
+   * Enters the `closing` phase, and withdraws every member that has not been told to commit. `wasAwaited` is true if time ran out
+   * waiting for members: a `prepare` that has run longer than expected then counts as the member's fault.
    */
   #close(outcome: MemberOutcome, reason: string, wasAwaited: boolean, now: number): void {
     this.#phase = 'closing';
