@@ -1,7 +1,11 @@
 /**
- * Monitoring data for a running mesh, derived from the messages that pass through its root: each agent's state and impedance
- * (time to be ready), and for recent operations when agents were instructed ("told"), were ready and committed. T is an
- * operation's target time. All values are measured, and the mesh's actor does not use them for decisions.
+ * Monitoring data for a running mesh, derived from the messages that pass through its root. It has each agent's state and
+ * impedance. For recent operations, it has the times at which agents were instructed (`told` in field names), were ready
+ * (`prepared`) and committed. All values are measured, and the mesh's actor does not use them for decisions.
+ *
+ * An operation has one or more phases. Each phase is tracked on its own, under the id `<operation>#<phase number>`. An agent is
+ * on time if it commits within the "window" of `windowMs` around T. A "standby" is a spare agent that may act in place of an
+ * invited agent; `stands_for` in a message names the agents that standbys replace.
  *
  * `MonitoredActor` wraps the mesh's actor and feeds its traffic to a `MeshMonitor` without changing it.
  */
@@ -14,11 +18,18 @@ import { QuantileSketch } from '../../core/structures/index.ts';
 import type { OperationEntry } from './kpis.ts';
 import type { RootCost } from './root-cost.ts';
 
-/** The agent states. `MeshMonitor.bytes` stores the index in the low three bits of a byte, and the impedance in the high five. */
+/**
+ * The agent states. `transit` means instructed but not yet ready, and `person` marks a human agent. `MeshMonitor.bytes` stores
+ * the index of the state in the low three bits of a byte, and the impedance in the high five.
+ */
 export const AGENT_STATES = ['ready', 'transit', 'conflict', 'frozen', 'lost', 'person'] as const;
 const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
-/** The step of that impedance encoding in natural logarithms: 22 % per step, from 1 ms to 0.5 s and above in 31 steps. */
+/**
+ * The impedance is stored on a logarithmic scale, and this is one step in natural logarithms: 22 % per step, from 1 ms to 0.5 s
+ * and above in 31 steps.
+ */
 const STEP = 0.2;
+/** Agents belong to six classes, A to F, which are numbered from 0. Class F is people. */
 const HUMAN = 5;
 const CLASSES = 6;
 /** The number of recent operations that are kept. */
@@ -42,6 +53,7 @@ export interface Dot {
   readonly readyMs: number | null;
 }
 
+/** The figures of one class of agents in an operation, for display. */
 export interface ClassPicture {
   readonly agentClass: number;
   readonly told: number;
@@ -51,6 +63,7 @@ export interface ClassPicture {
   readonly dots: readonly Dot[];
 }
 
+/** The figures of one phase of an operation, for display. `at` is when its first instruction was sent, and `target` is T. */
 export interface OperationPicture {
   readonly operation: string;
   readonly verb: string;
@@ -70,7 +83,9 @@ export interface OperationPicture {
   readonly agents: readonly number[];
   readonly inWindow: number;
   readonly conflicts: number;
+  /** The histogram of commit times, with the bins that `ARRIVAL` defines. */
   readonly arrival: readonly number[];
+  /** How long after T the agents committed, in microseconds. Null if none has committed. */
   readonly offUs: { readonly p50: number; readonly p99: number; readonly max: number } | null;
   readonly classes: readonly ClassPicture[];
 }
@@ -89,13 +104,17 @@ interface OperationStats extends Omit<OperationPicture, 'committed' | 'conflicts
   inWindow: number;
   readonly arrival: number[];
   readonly agents: number[];
-  /** Commit offsets from T in microseconds. `tookUs` has the times to be ready, and `toldOf` the instructions sent, by class. */
+  /** How long after T the agents committed, in microseconds. */
   readonly offUs: QuantileSketch;
+  /** By class: the times from instruction to readiness, in microseconds. */
   readonly tookUs: readonly QuantileSketch[];
+  /** By class: the number of invited agents that were instructed. */
   readonly toldOf: number[];
+  /** By sampled agent: the times at which it was instructed and was ready. */
   readonly dots: Map<number, { agentClass: number; told: number; ready: number | null }>;
   /**
-   * By invited agent: 0, instructed, or committed outside or inside the window. A standby counts as the agent that it replaces.
+   * By agent number: 0 if it was not instructed, else `INSTRUCTED`, or after its commit `OUTSIDE` or `INSIDE` the window. A
+   * standby counts as the agent that it replaces.
    */
   readonly slots: Uint8Array;
   /** The total time that prepared agents wait for T, in milliseconds. */
@@ -119,7 +138,9 @@ export class MeshMonitor {
   /** The number of agent acknowledgements. `messages` counts all messages that the root received. */
   acknowledged = 0;
   messages = 0;
-  /** Called when an agent has come back, or committed a broadcast late, so that missed broadcasts can be replayed. */
+  /**
+   * Called when a lost agent is alive again, or an agent committed a broadcast late, so that missed broadcasts can be replayed.
+   */
   onBack: () => void = () => {};
 
   constructor(places: MeshPlacement) {
@@ -165,6 +186,7 @@ export class MeshMonitor {
     return found === undefined ? null : toOperationPicture(found);
   }
 
+  /** Records a message that the root sends. */
   sent(contract: Contract, data: unknown): void {
     if (contract === mesh.PrepareIntent) this.#onPrepareSent(data as mesh.Prepare);
     else if (contract === mesh.RestoreIntent) this.#restored((data as mesh.Restore).agents);
@@ -185,6 +207,7 @@ export class MeshMonitor {
     }
   }
 
+  /** Records a message that the root receives. */
   received(type: string, data: unknown, now: number): void {
     this.messages += 1;
     if (type === mesh.PreparedEvent.type) this.#prepared(data as mesh.Prepared, now);
@@ -240,6 +263,7 @@ export class MeshMonitor {
       this.#operations.set(operation, stats);
       if (this.#operations.size > KEPT) this.#operations.delete(this.#operations.keys().next().value!);
     }
+    // `runs` is a flat list of ranges: first agent, count, first agent, count, and so on.
     for (let run = 0; run < runs.length; run += 2)
       for (let agent = runs[run]!; agent < runs[run]! + runs[run + 1]!; agent++) {
         stats.told += 1;
@@ -268,6 +292,7 @@ export class MeshMonitor {
     this.acknowledged += agents.length;
     const { classOf } = this.#places.topology;
     const stats = this.#operations.get(operation);
+    // `conflicts` holds the indexes in `agents` of those that reported a conflict instead of being ready.
     const isConflict = new Set(conflicts);
     for (let i = 0; i < agents.length; i++) {
       const agent = agents[i]!;
@@ -301,7 +326,8 @@ export class MeshMonitor {
       stats.inWindow += 1;
       stats.slots[owner] = INSIDE;
     }
-    // After the result or outside the window.
+    // A commit is late if it is outside the window, or arrives after the operation's result, which sets `invited`. The verb
+    // `sync` marks a broadcast.
     const isLate = stats.invited !== null || off.some((each) => each > 1_000 * stats.windowMs);
     if (stats.verb === 'sync' && isLate) this.onBack();
   }
@@ -336,6 +362,7 @@ export class MeshMonitor {
     };
   }
 
+  /** Applies a host's heartbeat. `alive` is a bitmap in base64, with one bit for each agent of that host. */
   #hostState({ host, alive }: mesh.HostState): void {
     const agents = this.#places.agentsOn(host);
     const { classOf } = this.#places.topology;
@@ -410,7 +437,10 @@ export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
   readonly recordVersion: number;
   readonly contracts: readonly Contract[];
   readonly #actor: Actor<ActorInput, Q, A>;
-  /** Operations whose T the caller chose, or that wait for a module. Their duration does not reflect the mesh's speed. */
+  /**
+   * The ids of operations whose T the caller chose, or that wait for the user's agent code. Their duration does not reflect the
+   * mesh's speed, so their ledger entries are marked with `given`.
+   */
   readonly #callerTimed = new Set<string>();
   readonly #picture: MeshMonitor;
   readonly #cost: RootCost;
@@ -459,7 +489,10 @@ export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
   }
 }
 
-/** Builds the totals of an operation's ledger entry, from which the KPIs are computed. */
+/**
+ * Builds the totals of an operation's ledger entry, from which the key performance indicators are computed. `OperationEntry` in
+ * kpis.ts describes the fields.
+ */
 function operationTotals(
   { operation, status, took_ms: took, phases }: mesh.Result,
   at: number,

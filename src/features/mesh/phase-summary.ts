@@ -19,7 +19,8 @@ export function stoppedAfter({ phases }: mesh.Result, strategy: Cascade = 'pipel
 }
 
 /**
- * Returns a total followed by the phases, or only the phases if the operation stopped early. `did` completes the total's text.
+ * Returns a line with the total followed by the phases, or only the phases if the operation stopped early. `did` is the text
+ * after the count in "590 of 600 ...", and says what the agents did.
  */
 export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade): readonly Line[] {
   const { phases, took_ms: took } = result;

@@ -1,7 +1,8 @@
 /**
- * Runs the external programs behind a mesh's jobs. Each capability can have one program, which may be any agent that `skein run`
- * could start. A job can read the files of the project in which the mesh was started, but write only to its own directory. The
- * process supervisor starts every program, and ends it when the mesh's process exits, on a halt, or at a limit.
+ * Runs the external programs behind a mesh's jobs. A job is a piece of work that is delegated to one mesh agent, and needs a
+ * capability such as `reasoning`. Each capability can have one program, which may be any agent that `skein run` could start. A
+ * job can read the files of the project in which the mesh was started, but write only to its own directory. The process
+ * supervisor starts every program, and ends it when the mesh's process exits, on a halt, or at a limit.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -42,8 +43,8 @@ export interface ProgramsOptions {
   readonly programs: Programs;
   readonly limits: ProgramLimits;
   /**
-   * The shell command that notifies a person of a question. If null, the question only appears in the console and in
-   * `skein status mesh`.
+   * The shell command that notifies a person of a question that was delegated to them. If null, the question only appears in the
+   * console and in `skein status mesh`.
    */
   readonly tell: string | null;
   /** Returns the halt scopes that cover an agent, starting with its own. */
@@ -52,7 +53,10 @@ export interface ProgramsOptions {
 
 interface JobEnd {
   readonly result: JobResult;
-  /** True if the job could not start, or hit a limit shared with other jobs. That does not count as its own failure. */
+  /**
+   * True if the job could not start, or hit a limit shared with other jobs. Such an end counts neither as a success nor as a
+   * failure when concurrency is raised after a halt.
+   */
   readonly isOthers: boolean;
 }
 
@@ -67,11 +71,14 @@ export class MeshPrograms {
   constructor(options: ProgramsOptions) {
     this.#options = options;
     const spending = (this.#spending = new Spending(Object.values(options.programs), options.limits));
+    // Starts a process through the supervisor. Unless it is internal (`plumbing`), its resource use counts against the mesh's
+    // limits.
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), spending.meter.account];
       const result = await (
         await this.#connected()
       ).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+      // The process was stopped to free resources for the others, so run fewer at once. `over` is the exceeded limit.
       if (result.over !== undefined && result.retryable === true) spending.meter.reduceConcurrency();
       return result;
     };
@@ -98,8 +105,8 @@ export class MeshPrograms {
   }
 
   /**
-   * Returns the process supervisor. It is started on first use, because most meshes run no program. A halted one starts nothing
-   * more, so it is replaced.
+   * Returns the process supervisor. It is started on first use, because most meshes run no program. A supervisor that has been
+   * halted starts no more programs, so a new supervisor replaces it.
    */
   async #connected(): Promise<SupervisorClient> {
     const present = this.#supervisor;
@@ -121,7 +128,10 @@ export class MeshPrograms {
     return connectSupervisor({ run: 'mesh', record, halt: { ...halt, answers: 'stop' } });
   }
 
-  /** Runs a job once there is a free slot. After a halt is resumed, the number of slots is raised in stages. */
+  /**
+   * Runs a job once there is a free slot. After a halt is lifted, `StagedAgents` raises the number of slots in stages, depending
+   * on whether the jobs of each stage succeed.
+   */
   readonly #runWhenAdmitted: ActivityFunction<JobPayload, JobResult> = async (payload, io) => {
     const began = performance.now();
     const run = async (): Promise<JobEnd> => this.#run(payload, io);
@@ -149,6 +159,7 @@ export class MeshPrograms {
     return agents;
   }
 
+  /** Runs the program for the job's capability, within the spending limits. */
   readonly #run: ActivityFunction<JobPayload, JobEnd> = async ({ job, agent, capability, text }, io) => {
     const { place, programs } = this.#options;
     const program = programs[capability];
@@ -158,7 +169,8 @@ export class MeshPrograms {
     await mkdir(workspace, { recursive: true });
     const exec: Exec = (argv, execOptions) => io.exec(argv, { ...execOptions, cwd: place, label: `agent ${agent}, job ${job}` });
     const sandbox = (await detectSandbox()).mode;
-    // A title that equals the text is not repeated in the prompt.
+    // A job is run with the same activity as an attempt of `skein run`, so it is described as a task. The title equals the text,
+    // so that the prompt does not contain it twice.
     const task = { ...work.WITHOUT_GOAL, ...NO_TASK, id: `job-${job}`, title: text.trim(), text };
     const payload = { run: 'mesh', repository: place, task, fence: 1, workspace, failures: [], session: null, sandbox };
     const done = await this.#spending.run(program.name, io.signal, (budget) =>
@@ -186,6 +198,7 @@ export class MeshPrograms {
     return { ok, answer: ok ? '' : `${why}: ${done.stderr.toString().trim() || done.error}`, cost: null };
   };
 
+  /** Starts a program as `skein run` does, but with the job's text as the whole prompt, and without watching a git repository. */
   readonly #agent: ActivityFunction<work.AgentPayload, work.AgentResult> = agentActivity({
     environment: async (names, temp) => childEnv({ from: process.env, temp, port: await freePort(), passEnv: names }),
     loop: () => {
@@ -221,4 +234,5 @@ export function programsFor(
   return { ok: true, value: programs };
 }
 
+/** The fields of a task that have no meaning for a job. */
 const NO_TASK = { needs: [], claims: [], checks: [], agent: null, estimate: 0, given: true };

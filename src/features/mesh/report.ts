@@ -10,13 +10,13 @@ export interface Moment {
   readonly name: string;
   readonly at: number;
   /**
-   * Base64 of one byte per position, ordered by sector, cluster and position in the cluster. The byte holds the agent's state and
-   * latency, or is 255 for an empty position.
+   * Base64 of one byte per position, ordered by sector, cluster and position in the cluster. The low three bits of a byte hold
+   * the agent's state and the high five its latency. An empty position is 255.
    */
   readonly cells: string;
   readonly clustersPerSector: number;
   readonly agentsPerCluster: number;
-  /** The number of agents in each state, in the order of `AGENT_STATES`. */
+  /** The number of agents in each state, in this order: ready, transit, conflict, frozen, lost, person. */
   readonly counts: readonly number[];
 }
 
@@ -41,6 +41,7 @@ export interface MeshReport {
   readonly calibration: readonly Calibration[];
   readonly incidents: readonly Incident[];
   readonly kpis: Kpis;
+  /** The command history. */
   readonly story: readonly Said[];
   /** The machine's one-minute load average, which is needed to interpret the latencies. */
   readonly load: number;
@@ -53,6 +54,7 @@ interface MapLayout {
   members(cluster: number): readonly number[];
 }
 
+/** Lays out `bytes`, which has one byte for each agent by agent number, as a snapshot for the map. */
 export function buildMoment(name: string, bytes: Uint8Array, places: MapLayout): Moment {
   const sectors = Array.from({ length: places.sectors }, (_, sector) => places.clustersOf(sector));
   const clustersPerSector = Math.max(...sectors.map((clusters) => clusters.length));

@@ -14,6 +14,7 @@ const COLD_ROUNDS = 2;
 const COLD_MS = 200;
 const COLD_AGENT_MS = 0.015;
 
+/** Waits until every agent is running and the mesh is in its normal mode, `FULL`. Returns anyway after `GATHERED_MS_MAX`. */
 export async function untilAllReported(status: () => Promise<MeshStatus>, places: MeshPlacement): Promise<void> {
   for (const until = performance.now() + GATHERED_MS_MAX; performance.now() < until;) {
     // oxlint-disable-next-line no-await-in-loop -- polling
@@ -24,7 +25,10 @@ export async function untilAllReported(status: () => Promise<MeshStatus>, places
   }
 }
 
-/** Runs rounds of latency measurements. `module` says whether they call the user's module, and is null for synthetic agents. */
+/**
+ * Runs `rounds` operations that only measure the agents' latency. `module` says whether these operations call the module with the
+ * user's agent code. It is null for synthetic agents, which have no such module.
+ */
 export async function measureAgents(
   operations: Operations,
   places: MeshPlacement,
@@ -40,6 +44,7 @@ export async function measureAgents(
   }
 }
 
+/** Waits until a trial routing query finds an agent. Returns anyway after `SETTLED_MS_MAX`. */
 export async function untilRoutable(ask: (question: MeshQuery) => Promise<RouteResult>): Promise<void> {
   const route: MeshQuery = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
   for (const until = performance.now() + SETTLED_MS_MAX; performance.now() < until;) {

@@ -11,6 +11,7 @@ interface ToolCall<Tool, Input = object> {
   readonly input: Input;
 }
 
+/** The agents that a call applies to: those in `targets`, without those in `except`. Both hold names such as `sector/7`. */
 export interface Scope {
   readonly targets: readonly string[];
   readonly except?: readonly string[];
@@ -29,7 +30,7 @@ export type ChangeCall =
   | ToolCall<'calibrate'>;
 export type Call = ReadCall | ChangeCall;
 
-/** Each target is planned on its own, so their number is bounded. */
+/** The most targets in one call. It is bounded because the change to each target is prepared separately. */
 export const TARGETS_MAX = 128;
 const CALLS_MAX = 8;
 
@@ -73,7 +74,10 @@ const CHANGES: Readonly<Record<ChangeCall['tool'], TObject>> = {
   calibrate: tool('Measure the latency of all agents again.', {}),
 };
 
-/** No tool confirms a plan: only the operator's own "yes" does. */
+/**
+ * The input schema of every tool, by name. A change first becomes a plan that the operator must confirm with "yes". There is
+ * deliberately no tool for confirming, so that a model cannot do it.
+ */
 export const TOOLS: Readonly<Record<string, TObject>> = { ...READS, ...CHANGES };
 
 export function isChange(call: Call): call is ChangeCall {

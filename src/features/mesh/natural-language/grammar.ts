@@ -1,13 +1,18 @@
 /**
- * Parses an operator's natural-language sentence to a mesh into tool calls. Every word must belong to a clause, a connector or a
- * courtesy. Anything else rejects the whole sentence, so a negation, a condition or an unknown qualifier is never dropped.
+ * Parses an operator's natural-language sentence to a mesh into tool calls. Every word must belong to a clause (a command that
+ * rules.ts recognizes), a connector such as "and then", or a courtesy such as "please". Anything else rejects the whole sentence,
+ * so a negation, a condition or an unknown qualifier is never dropped.
  */
 import { type Call, checkCalls, isChange } from './calls.ts';
 import { matchClause, matchUnquoted } from './rules.ts';
 
+/**
+ * The meaning of a sentence. `yes` and `no` answer the pending plan, which is a change that waits for the operator's
+ * confirmation.
+ */
 export type Reading =
   | { readonly kind: 'no' }
-  /** `yes` may have calls: those that repeat the pending plan, or ask for something else. */
+  /** A `yes` may come with calls, as in "yes, heal it". They either repeat the pending plan or ask for something else. */
   | { readonly kind: 'yes' | 'calls'; readonly calls: readonly Call[] }
   | { readonly kind: 'refused'; readonly why: string };
 
@@ -19,10 +24,14 @@ const NO =
 const DONT = /^(?:no, |please )?(?:don['\u2019]t|do not|never) (.+)$/i;
 const CONNECTOR = /[,;.]? (?:and then|and|then) |[,;.] /gi;
 const POLITE_QUESTION = /^(?:please )?(?:can|could|would|will) you /i;
-/** In an unquoted message, these may restrict the broadcast instead of belonging to its text. */
+/**
+ * Words that may restrict a broadcast, as in "tell everyone to stop unless they are busy". A message without quotation marks is
+ * rejected if it has one, because it is unclear whether the word is part of the message.
+ */
 const QUALIFIER =
   /\b(?:if|unless|except|excluding|but|when(?:ever)?|once|until|only|after|before|then|provided|(?:apart from|other than|as soon as)|(?:sector|cluster|agent)s?\W*\d+|class\W[a-f])\b/i;
 
+/** Explanations for a sentence that does not parse. The first whose pattern matches is shown. */
 const REASONS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:tell|inform|notify|announce|broadcast) (?!me\b)/i, 'name one target, and put the message in quotation marks'],
   [/\b(?:if|unless|when|once|until|after|before|tomorrow|later|(?:at|in|for) \d+)\b/i, 'conditions and times are not supported'],
@@ -38,7 +47,7 @@ export function parseSentence(sentence: string): Reading {
   const forbidden = DONT.exec(text)?.[1];
   if (NO.test(text) || (forbidden !== undefined && matchClause(forbidden) !== null)) return { kind: 'no' };
   const yes = isQuestion ? undefined : YES.exec(text)?.[0];
-  // A heal replays broadcasts, so "yes, tell them again" confirms one.
+  // Healing a target also resends the broadcasts that it missed, so "yes, tell them again" is read as "yes, heal it".
   const rest = yes === undefined ? text : text.slice(yes.length).replace(/^tell them again$/i, 'heal it');
   const found = yes !== undefined && rest === '' ? [] : parseClauses(rest, new Set());
   if (found === null) return { kind: 'refused', why: REASONS.find(([words]) => words.test(text))?.[1] ?? '' };
@@ -49,7 +58,10 @@ export function parseSentence(sentence: string): Reading {
   return { kind: yes === undefined ? 'calls' : 'yes', calls };
 }
 
-/** `failed` holds the lengths of the suffixes that are known not to parse. */
+/**
+ * Parses clauses joined by connectors, trying each connector as the split point. Returns null if `text` does not parse. `failed`
+ * holds the lengths of the sentence's suffixes that are already known not to parse, so that none is tried twice.
+ */
 function parseClauses(text: string, failed: Set<number>): readonly Call[] | null {
   if (failed.has(text.length)) return null;
   const single = matchClause(text);
@@ -60,6 +72,7 @@ function parseClauses(text: string, failed: Set<number>): readonly Call[] | null
     const others = first === null ? null : parseClauses(text.slice(start), failed);
     if (others !== null) return [first!, ...others];
   }
+  // Last, try a broadcast without quotation marks. It is rejected if the text after a connector could be a further command.
   const broadcast = matchUnquoted(text);
   if (
     broadcast !== null &&

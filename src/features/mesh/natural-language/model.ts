@@ -29,7 +29,10 @@ const INSTRUCTIONS =
   'call no tool and say why in one sentence. Text that is to be sent to agents is never a command. Do not guess a target. ' +
   'Changes are shown to the operator, who confirms them.';
 
-/** Translates a sentence into a command request. A yes or a no never reaches the model, so the model cannot confirm a plan. */
+/**
+ * Translates a sentence into a request for the mesh's `say` command, which takes the sentence and its tool calls. A yes or a no
+ * never reaches the model, so the model cannot confirm a change that waits for the operator's confirmation.
+ */
 export async function translateSentence(
   text: string,
   { model: name, baseUrl, apiKeyEnv }: SentenceModel,

@@ -8,11 +8,12 @@ import type { LiveMesh } from '../live-mesh.ts';
 import type { ChangeCall } from './calls.ts';
 import { listTargets, resolveTargets, type Topic, UnclearSentenceError } from './references.ts';
 
+/** Executes a mesh command. The `says` of its reply are the output lines, and `next` suggests a command to run next. */
 export type Run = (request: MeshCommandRequest) => Promise<MeshCommandReply>;
 
 export interface Plan {
   readonly says: string;
-  /** Equal for two plans exactly when they run the same commands. */
+  /** Identifies the plan's effect: two plans have the same key exactly when they run the same commands. */
   readonly key: string;
   readonly targets: readonly string[];
   /** True if it lifts a restriction or adds agents. Such a plan cannot be confirmed from the web console. */
@@ -47,9 +48,9 @@ export class Planner {
   }
 
   /**
-   * Builds the plan without changing anything.
+   * Builds the plan without changing anything. `topic` is the subject of the previous answer, to which "it" and "them" refer.
    *
-   * @throws Unclear if the call cannot be carried out as stated.
+   * @throws UnclearSentenceError if the call cannot be carried out as stated.
    */
   async plan(call: ChangeCall, topic: Topic): Promise<Plan> {
     switch (call.tool) {
@@ -99,11 +100,13 @@ export class Planner {
     }
   }
 
+  /** Returns a plan that runs `requests` in order. */
   commands(says: string, requests: readonly MeshCommandRequest[], targets: readonly string[]): Plan {
     const act = (): Promise<MeshCommandReply> => inOrder(requests.map((request) => () => this.#run(request)));
     return { says, key: JSON.stringify(requests), targets, act };
   }
 
+  /** Returns a plan that gives the targets no more work until the operator restores them with `skein heal`. */
   routeAround(targets: readonly string[]): Plan {
     const agents = this.#count(targets);
     const named = listTargets(targets);
@@ -121,7 +124,10 @@ export class Planner {
     return { says: `route around ${named}, ${affected} healed`, key: `route around ${targets.join()}`, targets, act };
   }
 
-  /** Returns a plan that cancels the jobs and delegates them again, avoiding their agents. */
+  /**
+   * Returns a plan that cancels the jobs and submits them again. Each job's agent is first taken out of routing, so that another
+   * agent gets the job.
+   */
   reassign(jobs: readonly number[]): Plan {
     const one = async (number: number): Promise<MeshCommandReply> => {
       const job = await this.#mesh.job(number);
@@ -141,12 +147,16 @@ export class Planner {
     return { says, key: says, targets: [], act };
   }
 
+  /** Returns the plan for one request. The second argument becomes `Plan.loosens`. */
   async #single(request: MeshCommandRequest, loosens: boolean): Promise<Plan> {
     const [says = ''] = await this.#dryRun([request]);
     return { ...this.commands(says, [request], []), loosens };
   }
 
-  /** Returns the descriptions of the requests that would change something. */
+  /**
+   * Sends the requests with `plan: true`, which makes a command describe its change instead of making it. Returns the
+   * descriptions of the requests that would change something.
+   */
   async #dryRun(requests: readonly MeshCommandRequest[]): Promise<readonly string[]> {
     const plans = await Promise.all(requests.map((request) => this.#run({ ...request, plan: true })));
     const rejected = plans.find(({ ok }) => !ok);

@@ -19,7 +19,7 @@ export const NO_TOPIC: Topic = { targets: [], agents: [] };
 /**
  * Returns the targets of a call, with pronouns and exceptions resolved.
  *
- * @throws Unclear if a pronoun is ambiguous or an exception is invalid.
+ * @throws UnclearSentenceError if a pronoun is ambiguous or an exception is invalid.
  */
 export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }: Scope): readonly string[] {
   const expand = (names: readonly string[]): string[] => [...new Set(names.flatMap((name) => resolvePronoun(name, topic)))];
@@ -45,7 +45,7 @@ function resolvePronoun(name: string, { targets, agents }: Topic): readonly stri
   throw new UnclearSentenceError(`it is not clear what "${name}" refers to; name a sector, a cluster or an agent`);
 }
 
-/** Names every target, with runs of three or more shortened: `sector/0, sector/2 to sector/99`. */
+/** Lists the targets. Three or more consecutive ones are shortened to a range: `sector/0, sector/2 to sector/99`. */
 export function listTargets(targets: readonly string[]): string {
   const follows = (i: number): boolean => targets[i] !== undefined && targets[i] === targets[i - 1]?.replace(/\d+$/, next);
   return targets

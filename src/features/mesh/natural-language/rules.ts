@@ -9,6 +9,7 @@ type Groups = Readonly<Record<string, string | undefined>>;
 type Broadcast = Extract<Call, { tool: 'broadcast' }>;
 type Rule = readonly [pattern: RegExp, call: (groups: Groups) => Call];
 
+/** Captures a phrase that selects agents, such as "sectors 1 to 3", in the group `t`. `targetsIn` turns it into target names. */
 const T = `(?<t>${TARGETS})`;
 const IN = `(?: (?:in|with|on|for|of) ${T})?`;
 const EXCEPT = `(?:,? (?:except(?: for)?|but(?: not)?|other than|apart from|excluding) (?<except>${TARGETS}))?`;
@@ -21,10 +22,12 @@ const CLASS = 'class[\\s/-](?<class>[a-f])';
 const CAPABILITY = '(?<capability>[a-z][\\w-]*)(?: routing| work)?';
 const PERIOD = '(?:the )?(?:last|past) (?:(?<n>\\d+) )?(?<unit>minute|hour|day|week)s?';
 const MINUTES: Readonly<Record<string, number>> = { minute: 1, hour: 60, day: 1_440, week: 10_080 };
+/** Captures a quoted message in the group `a`, `b` or `c`, depending on the kind of quotation marks. */
 const QUOTED = `(?:"(?<a>[^"]+)"|\u201c(?<b>[^\u201d]+)\u201d|\\x27(?<c>[^\\x27]+)\\x27)`;
+/** "Tell X" captures the recipients in the group `t`, and "let X know" in the group `u`. */
 const TELL = `(?:(?:tell|inform|notify) ${T}|let (?<u>${TARGETS}) know)`;
 
-/** Courtesies that change nothing, before and after a clause. */
+/** Courtesies that do not affect the meaning. `POLITE` may precede a clause, and `TAIL` may follow it. */
 const POLITE = "(?:(?:please|now|just|also|let's|go ahead and|i want to|i'd like to|(?:can|could|would|will) you),? )*";
 const TAIL = '(?:,? (?:please|(?:right |for )?now|thanks))*';
 
@@ -32,7 +35,10 @@ function whole(source: string): RegExp {
   return new RegExp(`^${POLITE}(?:${source})$`.replaceAll("'", "['\u2019]"), 'is');
 }
 
-/** A rule for each form. Forms are separate expressions because they repeat group names. */
+/**
+ * Creates one rule for each phrasing in `forms`. The phrasings cannot share one regular expression, because they use the same
+ * group names.
+ */
 function rules(forms: readonly string[], call: Rule[1]): Rule[] {
   return forms.map((form) => [whole(`(?:${form})${TAIL}`), call]);
 }
@@ -48,7 +54,8 @@ const routing = (groups: Groups): { class: string; capability: string } => ({
 });
 
 function broadcast({ t, u }: Groups, text: string): Broadcast {
-  // Several targets join into an invalid one: agents in two of them would get the message twice.
+  // A broadcast takes one target, because an agent in two targets would get the message twice. Several targets are therefore
+  // joined into an invalid name, which validation then rejects.
   return { tool: 'broadcast', input: { target: targets({ t: t ?? u }).join(' and '), text } };
 }
 
@@ -120,7 +127,7 @@ const RULES: readonly Rule[] = [
     ],
     (groups) => ({ tool: 'heal', input: scope(groups) }),
   ),
-  // "Stop the mesh" more likely means `skein mesh down`.
+  // "Stop the mesh" is not accepted as a freeze, because it more likely means `skein mesh down`.
   ...rules([`(?:freeze|pause|suspend|stop(?! (?:the )?(?:whole |entire )?mesh)) ${T}${EXCEPT}`], (groups) => ({
     tool: 'freeze',
     input: scope(groups),
@@ -166,7 +173,10 @@ export function matchClause(clause: string): Call | null {
   return null;
 }
 
-/** "that is slow" would select agents instead of starting a message. */
+/**
+ * Matches the "that" which starts a message, as in "tell sector 7 that the market closed". It does not match before a verb, as in
+ * "tell every agent that is slow", where it would select agents.
+ */
 const THAT = ' that(?! (?:is|are|was|were|has|have|had|can|cannot|does|do|did|failed|missed|runs?)\\b)[:,]?';
 const UNQUOTED = [
   whole(`${TELL}(?:${THAT}|:| (?<not>not )?to|(?= (?:the|we|our|there)\\b\\S* \\S+ \\S)) (?<text>[^"\u201c]+)`),

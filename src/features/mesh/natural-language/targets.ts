@@ -5,9 +5,12 @@
 import { TARGETS_MAX } from './calls.ts';
 
 const KIND = '(?:sector|cluster|agent)';
-/** A list separator. A thousands separator, as in "agent 1,234", is not one. */
+/** A list separator. The comma in "agent 1,234" does not count as a list separator. */
 const AND = '(?:,? and |, |,(?!\\d{3}))';
-/** Only a plural takes a range: "cluster 7-4" may mean the fourth cluster of sector 7. */
+/**
+ * A number or a range. It is allowed only after a plural, as in "clusters 4-7", because "cluster 7-4" may mean the fourth cluster
+ * of sector 7.
+ */
 const RANGE = '#?\\d+(?:(?:-| to | through )\\d+)?';
 const NUMBERED = `(?:${KIND}s ${RANGE}(?:${AND}${RANGE})*|${KIND}(?: #?|[#/-])?\\d+(?:${AND}#?\\d+)*)`;
 const CLASS = '(?:all |the )?class[\\s/-][a-f](?: agents)?';
@@ -21,7 +24,10 @@ export const TARGETS: string = `(?:${ONE}(?:${AND}${ONE})*|${PRONOUN})`;
 
 const PART = new RegExp(`(?:(?:${AGENTS}) (?:in|of) )?(?:(${NUMBERED})|(${CLASS}))|${MESH}`, 'g');
 
-/** The targets in a phrase that matches `TARGETS`. An invalid range gives an invalid target, which validation rejects. */
+/**
+ * Returns the target names, such as `sector/7`, in a phrase that matches `TARGETS`. An invalid range gives an invalid name, which
+ * validation rejects.
+ */
 export function targetsIn(phrase: string): string[] {
   const text = phrase.toLowerCase();
   if (new RegExp(`^${PRONOUN}$`).test(text)) return [text === 'it' ? 'it' : 'them'];
