@@ -1,7 +1,7 @@
 /**
- * Measures what an operation costs the root of a mesh: the bytes that it sends to coordinators, and the CPU time for planning
- * when to instruct each agent. This is done outside the mesh's actor, which is deterministic and knows neither clocks nor the
- * wire format.
+ * Measures what an operation costs the root of a mesh: the bytes that it sends to the coordinators of the sectors, and the CPU
+ * time for planning when to instruct each agent. This is done outside the mesh's actor, which is deterministic and knows neither
+ * clocks nor the wire format.
  */
 import { mesh } from '../../core/contracts/index.ts';
 import { assert, idSource } from '../../core/kernel/index.ts';
@@ -10,7 +10,7 @@ import type { Draft } from '../../core/ports/index.ts';
 import { FrameBuilder, makeEnvelope, WireTable } from '../../core/protocol/index.ts';
 
 export interface Cost {
-  /** The bytes sent, as encoded in frames and without the payload. */
+  /** The bytes sent, as encoded for the wire and without the user's payload. */
   readonly said: number;
   /**
    * The CPU time for planning `sends` messages, in microseconds. The clock has millisecond resolution, so only sums over many
@@ -37,6 +37,7 @@ export class RootCost {
   #plannedUs = 0;
   #sends = 0;
 
+  /** Calls the mesh's planner, `planArrival`, and records its CPU time and the number of messages that it planned. */
   readonly plan: typeof planArrival = (estimator, request) => {
     const began = cpuUs();
     const planned = planArrival(estimator, request);
@@ -46,8 +47,8 @@ export class RootCost {
   };
 
   /**
-   * Counts the encoded size of a message as a host would send it: with a commit dependency and, if another message caused it, a
-   * causation id.
+   * Adds the encoded size of an outgoing message to its operation's total. To get a realistic size, it builds the envelope as a
+   * host would: with `dependsOn` and, if another message caused this one (`isCaused`), a causation id.
    */
   recordSend({ contract, data, audience, subject }: Draft, isCaused: boolean): void {
     const { operation } = data as mesh.Instruct | mesh.Turn;
@@ -58,6 +59,7 @@ export class RootCost {
     const metadata = { id, causation, source: `${audience}/mesh`, audience, subject, time: 0, dependsOn: 1 };
     const added = this.#frame.add(makeEnvelope(contract, bare, metadata));
     assert(added === 'added', `what a root says goes into a frame: ${JSON.stringify(added)}`);
+    // A message names one phase, as `<operation>#<phase number>`. The total is for the whole operation.
     const run = operation.split('#', 1)[0]!;
     this.#sentBytes.set(run, (this.#sentBytes.get(run) ?? 0) + this.#frame.bytes - empty);
     this.#frame.clear();

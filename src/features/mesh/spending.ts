@@ -16,29 +16,33 @@ export interface ProgramLimits {
   readonly agentsMax?: number | null;
   /** The total budget of all programs, in millionths of the currency unit that they report. */
   readonly costMax?: number | null;
-  /** Further limits, as for a run, but with capabilities in place of agent names. */
+  /** Further limits, as for a run, but with the capabilities that the programs provide in place of agent names. */
   readonly allowances?: Allowances;
 }
 
-/** The default concurrency limit. It is low because a model's client takes about 200 MB. */
+/** The default concurrency limit. It is low because a coding agent's process takes about 200 MB. */
 const DEFAULT_CONCURRENCY = 8;
 /** How often a waiting job checks for free budget or a free slot. */
 const POLL_MS = 50;
-/** The names used in the message about an exceeded limit. */
+/** For the message about an exceeded limit: what to call the whole, and the command with which to start again. */
 const LIMIT_LABELS = { all: 'the mesh', again: 'skein mesh up' };
 
 export class Spending {
   readonly meter: Meter;
   readonly #limits: work.Limits;
   readonly #agents: work.AgentSpec[];
-  /** The running jobs, and the finished ones that reported usage. */
+  /**
+   * The running jobs, and the finished ones that reported usage. They have the form of a run's tasks, because `allot`, which
+   * divides a run's budget, expects that.
+   */
   #attempts: TaskUsage[] = [];
   #used: Readonly<Record<string, work.Used>> = {};
 
   constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NO_ALLOWANCES }: ProgramLimits) {
     const { all, ...others } = mergeAllowances(defaultAllowances(costMax), allowances, costMax);
     const places = agentsMax ?? DEFAULT_CONCURRENCY;
-    // Budget is reserved from the default cap as from an explicit one, so that concurrent programs cannot exceed it together.
+    // Treat the default cost limit like an explicit `costMax`. Programs then reserve their share of it before they start, so that
+    // concurrent programs cannot exceed it together.
     const money = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
     this.#limits = { agentsMax: places, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...money };
     // A program that never reports its cost reserves no budget, so that it does not block those that do.
@@ -52,8 +56,8 @@ export class Spending {
   }
 
   /**
-   * Reserves a budget and runs the program, waiting while other programs have reserved what is left. Returns a message naming the
-   * limit if it cannot start. Rejects if `signal` aborts the wait.
+   * Reserves a budget and calls `program` with it. Waits while other programs have reserved the rest of the budget. If a limit
+   * prevents the start, returns a message that names the limit. Rejects if `signal` aborts the wait.
    */
   async run(
     agent: string,
@@ -83,6 +87,7 @@ export class Spending {
     return formatExceededLimit(over, 'mesh', LIMIT_LABELS);
   }
 
+  /** Decides whether a program gets a budget now, must `wait`, or is `over` a limit. */
   #allot(agent: string): ReturnType<typeof allot> {
     const spent = Object.values(this.#used).reduce((all, { cost }) => all + cost, 0);
     const spec = { run: 'mesh', limits: this.#limits, agents: this.#agents };
@@ -95,6 +100,7 @@ export class Spending {
     return allot(spender, this.#attempts, agent, Math.max(1, this.#limits.agentsMax - running.length));
   }
 
+  /** Adds a finished job's cost and tokens to the totals. */
   #count(agent: string, { durationMs, ...usage }: work.AgentResult): void {
     const [cost, tokens] = [usage.cost ?? 0, usage.tokens ?? 0];
     if (cost + tokens === 0) return;

@@ -1,9 +1,11 @@
 /**
- * The ground-truth latency model of the mesh simulation, for 30,000 or 1,000,000 agents in virtual time. It knows what a
- * coordinator cannot (true medians, backlogs and clock errors), and draws the timings of each message.
+ * The ground-truth latency model of the mesh simulation, for 30,000 or 1,000,000 agents in virtual time. It knows what the mesh's
+ * scheduler cannot (true medians, backlogs and clock errors), and draws the timings of each message. Time advances in rounds of
+ * ten seconds.
  *
- * The delay ranges are those of the agent classes. The spreads, tails and jumps are assumptions, so absolute results hold only
- * for this model. Alternatives are compared on the same draws.
+ * Agents belong to classes: A is edge, B serverless, C persistent, D GPU (a language model; index 3) and E local. Class F is
+ * people, who are not modelled. The delay ranges are those of the agent classes. The spreads, tails and route changes are
+ * assumptions, so absolute results hold only for this model. Alternative schedulers are compared on the same random draws.
  */
 import { type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { HUMAN, BASELINE_SERVICE_MS, type Topology } from '../core/index.ts';
@@ -32,21 +34,28 @@ export const LATENCY_MODEL = {
   slowShare: 0.1,
   /** An agent's route changes every 180 rounds on average, which scales its delay by 0.7 to 1.4. */
   routeJumpShare: 0.005_556,
-  /** The service time is the class's base time, times a log-normal factor per agent and another per message. */
+  /**
+   * The service time, in which an agent handles a message, is the class's base time, times a log-normal factor per agent and
+   * another per message. The two `Spread` values are the sigmas of those factors.
+   */
   serviceSpreadOfAgents: 0.4,
   serviceSpread: [0.15, 0.25, 0.3, 0.3, 0.4],
+  // The share of messages whose service time is multiplied by a factor in the range `stragglerTimes`.
   stragglerShare: [0.005, 0.01, 0.01, 0.02, 0.03],
   stragglerTimes: [2, 10],
   /** The share of calls that have a cold start. `coldMs` is the time that it adds. */
   coldShare: [0, 0.01, 0, 0.01, 0],
   coldMs: [0, 400, 0, 800, 0],
   /**
-   * The payload weights, of which each round draws one. Each unit adds `weightSlope` of the service time. Class D uses tokens
-   * instead.
+   * The possible sizes of a payload. Each round draws one of them as its `weight`. Each unit of weight lengthens the service time
+   * by the fraction `weightSlope`. Class D uses `tokens` instead.
    */
   weights: [0, 1, 2, 4],
   weightSlope: [0.3, 0.5, 0.6, 0, 0.4],
-  /** For class D: quantiles of the prompt length in a public trace of a conversation service, and the prefill time per token. */
+  /**
+   * For class D: pairs of a quantile and the prompt length at it, from a public trace of a conversation service.
+   * `prefillMsPerToken` is the time to process one token of the prompt.
+   */
   tokens: [
     [0, 60],
     [0.1, 280],
@@ -57,13 +66,16 @@ export const LATENCY_MODEL = {
   ],
   prefillMsPerToken: 0.1,
   /**
-   * The range of an agent's utilisation. Its queue depth decorrelates in `queueRelaxMs`, and the reported depth is 0.5 to 5 s
-   * old.
+   * The range of an agent's utilisation. `queueRelaxMs` is the time constant with which its queue depth becomes independent of an
+   * earlier depth. `depthAgeMs` is the range of the age of the depth that it reported.
    */
   utilisation: [0.15, 0.75],
   queueRelaxMs: 4_000,
   depthAgeMs: [500, 5_000],
-  /** The share of agents that are down at any time, and their mean downtime. It takes 5 to 10 s to notice. */
+  /**
+   * The share of agents that are down at any time, and their mean downtime. The mesh takes 5 to 10 s to notice that an agent is
+   * down.
+   */
   downShare: 0.01,
   downMs: 100_000,
   /** The standard deviation of the residual clock error. Class E is accurate only if its host's clock is. */
@@ -76,20 +88,24 @@ export const LATENCY_MODEL = {
   roundMs: 10_000,
 } as const;
 
+/** The timings of one message: its network delay to the agent, its wait in the agent's queue, and its service time. */
 export interface Draw {
   forwardMs: number;
   waitMs: number;
   serviceMs: number;
 }
 
+/** The size of the table of precomputed standard normal values. */
 const TABLE = 65_536;
 const MASK = TABLE - 1;
 
 export class LatencyModel {
   readonly agents: number;
+  /** By agent: the base network delay to the agent. `reverseMs` is the delay back. */
   readonly forwardMs: Float32Array;
   readonly reverseMs: Float32Array;
   readonly serviceMs: Float32Array;
+  /** By agent: the true number of messages in its queue. */
   readonly depth: Uint8Array;
   readonly reportedDepth: Uint8Array;
   readonly reportedAgeMs: Float32Array;
@@ -99,7 +115,7 @@ export class LatencyModel {
   /** This round's payload: the weight for classes A, B, C and E, and the prompt `tokens` for class D. */
   weight = 0;
   tokens = 0;
-  /** Whether timed messages skip the queue and wait only for the work in service. */
+  /** Whether an operation's messages skip an agent's queue, and wait only for the work that the agent is doing. */
   priorityLane = true;
   /** Whether agents fail at random. */
   deaths = true;
@@ -154,8 +170,8 @@ export class LatencyModel {
   }
 
   /**
-   * Advances ten seconds, and draws new queues, routes, failures and a payload. The reported depth (`reportedDepth`) lags the true
-   * one.
+   * Advances ten seconds, and draws new queue depths, network routes, failures and a payload. `reportedDepth` is an older value
+   * of the true `depth`.
    */
   nextRound(): void {
     this.#round += 1;
@@ -193,7 +209,10 @@ export class LatencyModel {
     return [this.weight, this.weight, this.weight, this.tokens, this.weight, 0];
   }
 
-  /** Draws the timings of one message with a payload of `units` to this agent. */
+  /**
+   * Draws the timings of one message to this agent, and writes them to `into`. `units` is the payload's size: its weight, or for
+   * class D its tokens.
+   */
   draw(agent: number, units: number, into: Draw): void {
     const c = this.#classOf[agent]!;
     const slow = 1 + LATENCY_MODEL.slowShare * Math.sin((this.#round / 200 + this.#sectorOf[agent]! / 100) * 2 * Math.PI);
@@ -273,6 +292,7 @@ export class LatencyModel {
     return this.#exp[Math.round((Math.max(-4, Math.min(3.999, x)) + 4) * 2_048)]!;
   }
 
+  /** Draws a log-normal factor with median 1. */
   #spread(sigma: number): number {
     return this.#fastExp(sigma * this.#normal[this.#random.uint32() & MASK]!);
   }

@@ -1,7 +1,12 @@
 /**
- * Simulates the mesh's planner and latency estimator alone, without hosts or messages, against the latency model in `latency-model.ts`.
- * Every ten simulated seconds, the agents of classes A to E must commit one operation at its target time T. An agent's "lead" is
- * its predicted time to be ready.
+ * Simulates the mesh's planner and latency estimator alone, without hosts or messages, against the latency model in
+ * `latency-model.ts` (`truth`). Every ten simulated seconds, the agents must commit one operation within `WINDOW_MS` of its
+ * target time T. Agents are in six classes with different latencies, of which index 3 runs language models and the last, people,
+ * takes no part.
+ *
+ * An agent's "lead time" (`leadMs`) is its predicted time to be ready, so it is instructed that long before T. Each invited agent
+ * has a "slot" in the plan, and a "standby" agent that can fill the slot. The standby either substitutes for an unavailable agent
+ * from the start, or is instructed as a "hedge" if the invited agent has not reported ready in time.
  */
 import {
   criticalTau,
@@ -20,30 +25,42 @@ import {
 } from '../core/index.ts';
 import { type Draw, LatencyModel, LATENCY_MODEL } from './latency-model.ts';
 
-/** The quantile used for leads. Being late delays the other agents, so it costs 32 times as much as waiting while ready. */
+/**
+ * The quantile of an agent's latency that is used as its lead time. Being late delays the other agents, so it is taken to cost 32
+ * times as much as waiting while ready.
+ */
 export const TAU: number = criticalTau(32, 1);
 export const WINDOW_MS = 10;
-const AHEAD_MS = 60_000; // T is far enough for every lead, so that the send times are tested and not the choice of T
-// The hard case; agents that are instructed at once would be ready long before T.
+const AHEAD_MS = 60_000; // puts T beyond every lead time, so that the simulation tests the send times and not the choice of T
+// For each class, instruct agents as late as possible. This is the hard case: agents that are instructed at once would be ready
+// long before T.
 const LATE_BINDING = Array.from({ length: 6 }, () => 'just-in-time' as const);
 
-/**
- * The counts of one operation. `hits` committed within the window and `hits1` within 1 ms. For comparison, `seedHits` and
- * `ungatedHits` would be in the window if agents acted on receipt, with the naive formula or the estimator's median as the lead.
- */
+/** The counts of one operation. */
 export interface Round {
   invited: number;
+  /** The slots that committed within the window. `hits1` counts those within 1 ms. */
   hits: number;
   hits1: number;
+  /** The hedge messages sent to standbys. */
   extra: number;
   substituted: number;
+  /** The total time that committing agents waited for T while ready. `held` is the number of those agents. */
   holdMs: number;
   held: number;
-  /** The number of live agents that were ready within their lead, out of `live`. */
+  /** The number of live agents that were ready within their lead time, out of `live`. */
   prepared: number;
   live: number;
+  /**
+   * For comparison: the agents that would be in the window if they acted as soon as they were ready, without waiting for T, and
+   * the lead time came from a naive formula.
+   */
   seedHits: number;
+  /** Like `seedHits`, but with the estimator's median as the lead time. */
   ungatedHits: number;
+  /**
+   * `changed` counts the live agents that are marked in `PlannerRounds.changed`, and `changedLate` those of them that were late.
+   */
   changedLate: number;
   changed: number;
 }
@@ -53,9 +70,13 @@ export class PlannerRounds {
   readonly registry: Registry;
   readonly estimator: Estimator;
   readonly truth: LatencyModel;
-  /** The predictions that held, by class and quantile. `predicted` counts all predictions by class. */
+  /**
+   * By class and by quantile in `TAUS`: how often the real latency was within the predicted quantile. `predicted` counts all
+   * predictions by class.
+   */
   readonly covered: Float64Array = new Float64Array(6 * TAUS.length);
   readonly predicted: Float64Array = new Float64Array(6);
+  /** By agent: 1 if the caller has changed its latency, to measure how fast the estimator adapts. */
   changed: Uint8Array | null = null;
   readonly #jitterMs: Float32Array; // the standard deviation of each agent's delivery delay, for the naive formula
   #rounds = 0;
@@ -69,6 +90,10 @@ export class PlannerRounds {
     this.#jitterMs = new Float32Array(this.topology.agents);
   }
 
+  /**
+   * Plans and simulates one operation. `tau` is the quantile for lead times, `hedge` allows hedge messages, and `observes` lets
+   * the estimator learn from the measured latencies.
+   */
   round({ tau = TAU, hedge = true, observes = true }: { tau?: number; hedge?: boolean; observes?: boolean } = {}): Round {
     const { truth, registry, estimator, topology } = this;
     const { classOf } = topology;
@@ -77,6 +102,7 @@ export class PlannerRounds {
     for (let agent = 0; agent < topology.agents; agent++) {
       if (classOf[agent] === HUMAN) continue;
       if (truth.isKnownDown(agent)) {
+        // States 0 and 1 are active and degraded.
         if (registry.state[agent]! <= 1) registry.setState(agent, 'offline');
       } else registry.recordHeartbeat(agent, now - truth.reportedAgeMs[agent]!, truth.reportedDepth[agent]);
     }
@@ -172,13 +198,15 @@ export class PlannerRounds {
       }
       let committer = readyAt < T + WINDOW_MS ? agent : -1;
       let committerReady = readyAt;
+      // Hedge: if the agent's report that it is ready would arrive after the hedge time, the standby is instructed too. If both
+      // are ready before T, `hedgeWinner` picks the one that commits.
       const back = truth.reverseMs[agent]! * 1.1;
       if (!isSubstituted && readyAt + back > now + plan.hedgeInMs[slot]!) {
         out.extra += 1;
         const other = plan.standby[slot]!;
         if (!truth.isDown(other) && !unreachable) {
           truth.draw(other, units[classOf[other]!]!, draw);
-          // Assume that the standby has finished its own work, which was sent a whole lead earlier.
+          // Assume that the standby has finished the work for its own slot, which was sent a whole lead time earlier.
           const otherReady = now + plan.hedgeInMs[slot]! + draw.forwardMs + draw.waitMs + draw.serviceMs;
           if (
             otherReady < T + WINDOW_MS &&
@@ -209,8 +237,8 @@ export class PlannerRounds {
   }
 
   /**
-   * A cluster is unreachable only if both of its paths fail. Each path has a lead agent and the coordinator of a different
-   * sector.
+   * Draws whether an agent's cluster is unreachable, which needs both of its paths from the root to fail. Each path passes
+   * through a sector's coordinator and a cluster's lead agent, and the two paths use different sectors.
    */
   #isUnreachable(): boolean {
     const { truth } = this;

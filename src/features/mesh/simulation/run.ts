@@ -16,7 +16,10 @@ export interface MeshSimulationOptions {
   /** Operations that only train the latency estimates. */
   readonly warmUp: number;
   readonly operations: number;
-  /** Also simulates the root, the coordinators, the hosts and the network between them. */
+  /**
+   * If true, also simulates the root, the coordinators, the hosts and the network between them. If false, simulates only the
+   * planner that decides when to instruct each agent.
+   */
   readonly protocol: boolean;
   /** Called after each operation, warm-up included. */
   onProgress(done: number): void;
@@ -25,11 +28,11 @@ export interface MeshSimulationOptions {
 export interface SimulatedOperation {
   readonly invited: number;
   readonly inWindow: number;
-  /** Additional messages to standbys. */
+  /** Additional messages to standbys, which are spare agents that can replace a late agent. */
   readonly extra: number;
   /**
-   * The agents that would be in the window if each acted on receipt of a message sent early by its predicted latency. Null with
-   * `protocol`.
+   * For comparison: how many agents would be in the window if they did not wait for the target time, but acted on a message that
+   * was sent early by their predicted latency. Null if the `protocol` option is set.
    */
   readonly onReceipt: number | null;
 }
@@ -86,8 +89,10 @@ function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: 
     script(world) {
       const next = (): void => {
         const { weight, tokens } = world.truth;
+        // `share` is in thousandths of the agents. `weight` and `tokens` are the size of this round's payload.
         world.begin({ strategy: 'pipelined', share: 999, window_ms: WINDOW_MS, weight, tokens }, (ended) => {
-          // The hits come from what the agents did, not from what the mesh reported.
+          // Count the hits, which are commits within the window, from the simulation's own records (`world.books`) and not from
+          // what the mesh reported.
           const { hits } = world.hits(ended, WINDOW_MS);
           const { invited = 0, extra = 0 } = ended.phases[0] ?? {};
           world.books.clear();

@@ -1,8 +1,10 @@
 /**
- * Simulates a whole mesh in virtual time: its real actors (the root, the coordinators and the hosts of agents) on simulated
- * hosts. `runtime/simulation` provides the network, clocks and crashes, and `latency-model.ts` models the agents' delays, work and
- * failures. The world also records when each agent really committed (its "books"), to check what the actors report. T is an
- * operation's target time, and a slot is an invited agent's place, which a standby may fill.
+ * Simulates a whole mesh in virtual time. Its real actors run on simulated hosts: the root, the regional hosts that coordinate
+ * sectors (`regions`), and the hosts of agents. `runtime/simulation` provides the network, clocks and crashes. `latency-model.ts`
+ * models the agents' delays, work and failures (`truth`).
+ *
+ * The world also records in `books` when each agent really committed, to check what the actors report. Each invited agent has a
+ * "slot" in an operation. A spare agent, the "standby", may fill the slot instead; the invited agent is still the slot's `owner`.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -40,6 +42,7 @@ export interface MeshWorldOptions {
   readonly hosts?: number;
   /** Indexes of the remote hosts. */
   readonly remote?: readonly number[];
+  /** The longest that the simulation runs, in virtual time. */
   readonly lasts: Millis;
   readonly faults?: Partial<Faults>;
   readonly treeMs?: Millis;
@@ -47,7 +50,7 @@ export interface MeshWorldOptions {
   readonly restorable?: boolean;
   /** By host: its clock's offset in milliseconds and drift in parts per million. */
   readonly clocks?: readonly { readonly offset: Millis; readonly ppm: number }[];
-  /** Records which agent committed for which slot, to detect an agent that commits twice. */
+  /** Records in `CommitRecords.seats` which agent committed for which slot, to detect an agent that commits twice. */
   readonly keepsSeats?: boolean;
   /** Turns off random agent failures, for scenarios that inject their own. */
   readonly calm?: boolean;
@@ -58,7 +61,10 @@ export interface MeshWorldOptions {
   readonly plant?: MeshFaultHooks;
 }
 
-/** Hooks with which a test injects a bug or a faulty agent. */
+/**
+ * Hooks with which a test injects a bug or a faulty agent. `room` wraps the actor of the root or a region, `agents` the actor of
+ * a host of agents, and `crew` the model of that host's agents. `work` alters the timings and answer of one agent.
+ */
 export interface MeshFaultHooks {
   room?(actor: MeshActor): Actor;
   agents?(actor: AgentActor): Actor;
@@ -75,11 +81,14 @@ export interface CommitRecords {
   doubles: number;
   /** Extra commits of a slot by the same agent. */
   repeated: number;
+  /** Each pair of slot and agent that has committed, encoded as one number. */
   readonly seats: Set<number>;
+  /** The number of instructions that agents acted on. */
   told: number;
 }
 
 const REALM = 'mesh';
+/** The class of agents whose payload is measured in tokens. */
 const GPU = 3;
 
 export function runMesh(options: MeshWorldOptions): { readonly result: SimulationResult; readonly world: MeshWorld } {
@@ -109,10 +118,11 @@ export class MeshWorld implements Scenario {
   readonly topology: Topology;
   readonly layout: MeshLayout;
   readonly books: Map<string, CommitRecords> = new Map();
+  /** By agent: the hash of its context, the state that a restart restores. */
   readonly contexts: Uint32Array;
   readonly hosts: Map<string, SimHost> = new Map();
   readonly network: SimNetwork;
-  /** Overrides the run's network faults from now on. */
+  /** Overrides the simulation's network faults from now on. */
   faults: Partial<Faults> = {};
   readonly #actors = new Map<string, MeshActor>();
   readonly #oscillators = new Map<string, Oscillator>();
@@ -132,7 +142,7 @@ export class MeshWorld implements Scenario {
     const counts = defaultClassCounts(shape.sectors * shape.clustersPerSector * shape.agentsPerCluster);
     this.topology = new Topology(shape, counts);
     this.truth = new LatencyModel(this.topology, options.seed);
-    // Leave space for the mesh to double. An added agent behaves like one of the original ones.
+    // Size the arrays so that the mesh can double. An added agent uses the latency model of one of the original agents.
     const most = 2 * this.topology.agents;
     this.contexts = new Uint32Array(most).fill(0xc0ffee);
     this.#revived = new Uint8Array(most);
@@ -181,13 +191,13 @@ export class MeshWorld implements Scenario {
     timeline.at(options.lasts - 1, () => (this.#isFinished = true));
   }
 
-  // ---- for scripts --------------------------------------------------------------------------------------------------
+  // ---- Methods for `MeshWorldOptions.script` ----
 
   after(ms: Millis, what: () => void): void {
     this.simulation.timeline.after(ms, what);
   }
 
-  /** Ends the run. */
+  /** Ends the simulation. */
   finish(): void {
     this.#isFinished = true;
   }
@@ -209,6 +219,7 @@ export class MeshWorld implements Scenario {
     return this.room().query({ ask: 'status' }) as MeshStatus;
   }
 
+  /** Starts an operation at the host `at`, and returns its id. Calls `then` with the result. */
   begin(
     begin: Omit<mesh.Begin, 'operation' | 'verb' | 'payload'> & Partial<mesh.Begin>,
     then?: (result: mesh.Result) => void,
@@ -225,11 +236,13 @@ export class MeshWorld implements Scenario {
     return operation;
   }
 
+  /** Sends a message to the host `audience`, by default as the operator. */
   say<T>(contract: Contract<T>, data: T, audience: string, source = 'operator:mesh/1'): void {
     const id = (this.#nextId += 1).toString(16).padStart(32, '0') as Parameters<typeof makeEnvelope>[2]['id'];
     this.hosts.get(audience)!.send(makeEnvelope(contract, data, { id, source, time: this.now(), subject: 'mesh', audience }));
   }
 
+  /** Disconnects two hosts in both directions, until `mend` is called. */
   cut(a: string, b: string): void {
     this.network.cut(a, b);
     this.network.cut(b, a);
@@ -263,7 +276,7 @@ export class MeshWorld implements Scenario {
     return { hits, doubles };
   }
 
-  // ---- the scenario -------------------------------------------------------------------------------------------------
+  // ---- The `Scenario` interface, which the simulation calls ----
 
   calm(): void {}
 
@@ -288,6 +301,7 @@ export class MeshWorld implements Scenario {
     return !this.truth.isDown(agent % this.truth.agents) || this.#revived[agent] === 1;
   }
 
+  /** Creates the simulated agents of the host `me`. The host's actor calls this model where a live mesh would run real agents. */
   #agentModel(me: string): AgentModel {
     const { truth, contexts } = this;
     const draw: Draw = { forwardMs: 0, waitMs: 0, serviceMs: 0 };

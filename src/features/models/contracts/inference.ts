@@ -8,21 +8,27 @@ export interface InferenceRequest {
   /** Identifies the client for fair queueing. */
   readonly caller: string;
   readonly model: string;
-  /** The hashes of the prompt's blocks. Each hash also covers all earlier blocks. */
+  /** The hashes of the fixed-size blocks into which the prompt is split. Each hash also covers all earlier blocks. */
   readonly blocks: readonly number[];
   /** Whether the response is streamed. */
   readonly isStream: boolean;
-  /** KV-cache tokens to reserve for the prompt and the response. Default: 0. */
+  /**
+   * Tokens to reserve for the prompt and the response in the server's KV cache, the memory that its running requests share.
+   * Default: 0.
+   */
   readonly tokens?: number;
   /** Tokens that the prompt alone needs. A server with a smaller budget cannot take it. Default: 0. */
   readonly tokensMin?: number;
-  /** The caller's weight in the KV-cache market. Default: 1. */
+  /** The caller's weight when scarce KV cache is divided among waiting callers. Default: 1. */
   readonly weight?: number;
-  /** Credits that the caller offers for skipping the queue. Default: 0. */
+  /**
+   * Credits that the caller offers in an auction for skipping the queue. Every caller has a refilling allowance of credits.
+   * Default: 0.
+   */
   readonly bid?: number;
 }
 
-/** An action that the router tells the HTTP layer to take for a request. */
+/** An action that the router tells the HTTP layer to take for the request `ask`. */
 export type Step<A> =
   /** Forward it. `held`: the number of blocks probably cached on that server. `price`: the credits paid, if it won an auction. */
   | { readonly kind: 'send'; readonly ask: A; readonly server: number; readonly held: number; readonly price?: number }

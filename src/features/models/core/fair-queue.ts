@@ -1,6 +1,10 @@
 /**
  * A bounded fair queue. Callers are served by the amount of work that they request, not by their number of requests, so a caller
- * that floods the queue only delays itself. An idle caller is remembered only until virtual time has caught up with it.
+ * that floods the queue only delays itself.
+ *
+ * Order is by "virtual time", which counts work instead of seconds. Serving an entry moves its caller's `start` forward by the
+ * entry's work divided by the caller's share, and the caller with the lowest `start` goes next. An idle caller is remembered only
+ * until the queue's virtual time has caught up with its `start`.
  * Source: Goyal, Vin and Cheng, Start-time Fair Queueing, 1996.
  */
 interface CallerQueue<T> {
@@ -12,7 +16,7 @@ interface CallerQueue<T> {
 export class FairQueue<T> {
   readonly #capacity: number;
   readonly #queues = new Map<string, CallerQueue<T>>();
-  /** The next start time of callers with an empty queue, while it is ahead of the virtual time `#virtualTime`. */
+  /** The `start` of each caller whose queue is empty, for as long as that value is ahead of `#virtualTime`. */
   readonly #idleStarts = new Map<string, number>();
   #size = 0;
   #virtualTime = 0;
@@ -45,15 +49,16 @@ export class FairQueue<T> {
   }
 
   /**
-   * Dequeues the first entry in fair order that `fits` accepts. `callerShare` gives its caller's fraction of all work; by default the
-   * shares are equal.
+   * Dequeues the first entry in fair order that `fits` accepts. `callerShare` returns the fraction of all work to which an
+   * entry's caller is entitled. By default the shares are equal.
    */
   take(fits: (one: T) => boolean, callerShare: (one: T) => number = () => 1 / this.#queues.size): T | null {
     const order = [...this.#queues].toSorted((a, b) => a[1].start - b[1].start);
     for (const [caller, queue] of order) {
       const { one, work } = queue.waiting[0]!;
       if (!fits(one)) continue;
-      // Virtual time advances with every entry, as in WF2Q+. Otherwise new callers could keep overtaking a waiting one.
+      // Virtual time advances with every entry, as in the WF2Q+ scheduling algorithm. Otherwise newly arriving callers could keep
+      // overtaking a caller that is already waiting.
       const taken = Math.max(this.#virtualTime, queue.start) + work;
       queue.start += work / callerShare(one);
       this.#virtualTime = Math.max(this.#virtualTime, Math.min(taken, Math.max(queue.start, order.at(-1)![1].start)));

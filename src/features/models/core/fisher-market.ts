@@ -1,6 +1,8 @@
 /**
- * The equilibrium of a linear Fisher market, by proportional response: each buyer splits its budget among the goods in proportion to the
- * utility that each gave it in the previous round. The Eisenberg-Gale duality gap bounds the distance from the equilibrium.
+ * Computes the equilibrium of a linear Fisher market: buyers with fixed budgets share divisible goods, at prices where each good
+ * sells out and each buyer gets the most utility for its money. The method is proportional response: each buyer splits its budget
+ * among the goods in proportion to the utility that each good gave it in the previous round. The Eisenberg-Gale duality gap
+ * bounds the remaining distance from the equilibrium.
  * Source: Zhang, Proportional response dynamics in the Fisher market, 2011.
  */
 import { naturalLog } from '../../../core/kernel/index.ts';

@@ -18,7 +18,10 @@ export class KvBudget {
     return this.capacity - this.reserved(now);
   }
 
-  /** Whether a request can be admitted now. One that may exceed the whole budget reserves all of it and runs alone. */
+  /**
+   * Whether a request can be admitted now. A request for more than the whole budget reserves all of the budget, and so runs
+   * alone.
+   */
   fits(tokens: number, now: number): boolean {
     return tokens === 0 || Math.min(tokens, this.capacity) <= this.free(now);
   }

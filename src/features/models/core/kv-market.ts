@@ -1,18 +1,21 @@
 /**
- * Allocates the model servers' KV cache among requests that have to wait for it. A Fisher market gives each waiting client its
- * share of the admitted tokens, and a second-price auction lets a critical request skip the queue. Both draw on the same credits.
+ * Allocates the model servers' KV cache among requests (`ask`) that have to wait for it. There are two mechanisms, and both use
+ * the credits that each client has (credits.ts). A Fisher market, in which clients spend their credits on the cache of each
+ * server, sets each waiting client's share of the admitted tokens. A second-price auction lets an urgent request pay credits to
+ * skip the queue.
  */
 import type { inference } from '../contracts/index.ts';
 import { secondPrice } from './auction.ts';
 import { Credits } from './credits.ts';
 import { clearMarket } from './fisher-market.ts';
 
-const RESERVE_PRICE = 5; // without a reserve, skipping the queue would be free for a sole bidder
+const RESERVE_PRICE = 5; // the minimum price in credits; without it, skipping the queue would be free for a sole bidder
+/** How close to the exact equilibrium the iteration must get. */
 const GAP_MAX = 1e-3;
 const ROUNDS_MAX = 200;
-const ENTRIES_MAX = 50_000; // bounds buyers × servers × rounds of one clearing to about a millisecond
+const ENTRIES_MAX = 50_000; // bounds buyers × servers × rounds, so that computing one equilibrium takes about a millisecond
 
-/** The request at the head of one queue, as a buyer in the market. */
+/** The request at the head of one queue, as a buyer in the market. A client may have several queues, which split its credits. */
 export interface Demand {
   readonly ask: inference.InferenceRequest;
   /** The value to this request of one token on each server, or 0 where it cannot run. */
@@ -62,7 +65,10 @@ export class KvMarket<A extends inference.InferenceRequest> {
     this.#isAuctionOpen = true;
   }
 
-  /** The fraction of the tokens in demand that `ask`, one of `demands`, buys at the equilibrium. `supply` is in tokens per server. */
+  /**
+   * Returns the fraction of the cache that `ask` buys at the market equilibrium, counting only servers that some request can use.
+   * `ask` must be in `demands`. `supply` is in tokens per server.
+   */
   equilibriumShare(ask: A, demands: readonly Demand[], supply: readonly number[], now: number): number {
     const queues = new Map<string, number>();
     for (const { ask: { caller } } of demands) queues.set(caller, (queues.get(caller) ?? 0) + 1); // prettier-ignore

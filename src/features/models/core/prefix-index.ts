@@ -33,7 +33,8 @@ export function hashPromptBlocks(parts: readonly string[]): number[] {
 export class PrefixIndex {
   readonly #blocksMax: number;
   #blocks = new Set<number>();
-  // A long-lived iterator that points at the oldest entry. A new one would have to skip all the deleted entries first.
+  // A long-lived iterator that points at the oldest entry. Creating an iterator for each eviction would be slow, because it would
+  // have to skip all the deleted entries first.
   #oldest = this.#blocks.values();
 
   constructor(blocksMax: number) {
@@ -51,6 +52,7 @@ export class PrefixIndex {
     return count;
   }
 
+  /** Marks a prompt's blocks as most recently used, and evicts the oldest blocks if the index is full. */
   touch(blocks: readonly number[]): void {
     for (let i = blocks.length - 1; i >= 0; i--) {
       this.#blocks.delete(blocks[i]!);
