@@ -17,11 +17,15 @@ export interface ModelsOptions {
   /** Interval and timeout of health checks, in milliseconds. Default: 5,000. */
   readonly lookMs?: number;
   /**
-   * Turns on admission control: the KV-cache tokens that requests in progress may reserve on one server. `auto` reads the size from the
-   * server. A list has one entry for each server. Default: no budget.
+   * Turns on admission control, under which a request waits until it fits in a server's KV cache. The value is the number of
+   * tokens that requests in progress may reserve on one server. `auto` reads the size from the server. A list has one entry for
+   * each server. Default: no budget.
    */
   readonly kvBudget?: number | 'auto' | readonly (number | 'auto')[];
-  /** The market weights of clients, from 0.01 to 100, by their `x-skein-client` header or `user` field. Needs `kvBudget`. Default: 1 each. */
+  /**
+   * Each client's relative share of the KV cache when requests have to wait, from 0.01 to 100. Clients are named by their
+   * `x-skein-client` header or `user` field. Needs `kvBudget`. Default: 1 each.
+   */
   readonly weights?: Readonly<Record<string, number>>;
 }
 
@@ -47,8 +51,8 @@ export interface ModelServers {
   close(): Promise<void>;
 }
 
-// The assumed prompt cache of each server: four million tokens, more than almost any has. On recorded traffic an overestimate
-// costs nothing, and an underestimate costs up to a third.
+// The assumed size of each server's prompt cache, in blocks of about 128 tokens. That is four million tokens, more than almost
+// any server has. In tests on recorded traffic, an overestimate cost nothing, and an underestimate cost up to a third.
 const CACHE_BLOCKS = 32_768;
 const HEALTH_CHECK_MS = 5_000; // a server that fails three checks in a row is marked down
 const WAITING_MAX = 1_024; // more than the agents of one machine can send at once

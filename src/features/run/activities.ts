@@ -1,4 +1,17 @@
-/** Maps the activity names of a run's actor to their implementations on this machine, which use git, checks and processes. */
+/**
+ * Maps the activity names of a run's actor to their implementations on this machine, which use git, checks and processes.
+ *
+ *   work.baseline    runs the checks before any change
+ *   work.workspace   prepares an attempt's private clone
+ *   work.agent       runs the agent in that clone
+ *   work.take        commits the clone's diff and screens it
+ *   work.vet         runs a goal's judge and the affected tests on a change, before the full checks
+ *   work.probe       runs a goal's probe
+ *   work.compose     stacks a change on the branch or on the queued changes
+ *   work.check       runs the checks on a change
+ *   work.land        moves the run's branch
+ *   work.discard     cleans up a workspace
+ */
 import { extname } from 'node:path';
 import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
 import { agentActivity } from './agents/io/index.ts';
@@ -36,11 +49,13 @@ export function createPureThread(): PureThread {
 export function createWorkActivities(options: WorkTableOptions): WorkTable {
   const { places, pure, services, say: emitNews, askMemory } = options;
   const { checks, baseline, check } = runChecks(options);
+  // Wraps an activity's `io` so that the programs that it starts run in the sandbox.
   const confine = confiner(options);
   const workspace = preparedWorkspace(options);
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
-  // Check for secrets where the agent runs, because a remote worker has secrets of its own.
+  // Reject a proposed memory that contains a secret. The check is made here, where the agent runs, because a remote worker has
+  // secrets that the run's own process does not know.
   const memory: WorkTableOptions['askMemory'] =
     askMemory &&
     (async (payload, request) =>
@@ -48,7 +63,9 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
   const agent = withTranscript(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
+  // `resolutionTake` adds the checks for a task that resolves a merge, such as for leftover conflict markers.
   const take = resolutionTake(places, screenedTake(options));
+  // The baseline and compose activities, with support for regenerating generated files.
   const derived = regenerating({ places, pure, checks, mask }, baseline);
   const probeNeeds = (repository: string): ProbeDependencies => ({
     checks: checks(repository),
@@ -65,8 +82,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     onProgress: (probe, done, of) => emitNews({ kind: 'progress', probe, done, of }),
   });
   /**
-   * Sandboxes a program, and exposes what a goal's programs need even if it is in /tmp: their code, the output of probes, and
-   * service sockets.
+   * Like `confine`, but the sandbox also exposes what a goal's programs need even if it is in /tmp: their code, the output of
+   * probes, and the sockets of services. `relocating` corrects an outdated path of a built-in goal program in a stored run.
    */
   const confineWithGoalAccess = (
     label: string,
@@ -90,6 +107,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
+      // An agent with `only` set is a goal's own program, so the sandbox must expose the directories in its `argv`.
       const scoped = withHaltScopes(agentScopes(payload.agent), io);
       const confined = confineWithGoalAccess(
         payload.task.id,
@@ -116,6 +134,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': discardActivity({ places }),
   };
+  // Keeps the secrets that the run passes to its programs out of the activities' results.
   return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
 }
 

@@ -1,15 +1,18 @@
 /**
- * Decides which model server gets each request, and when. It picks the lowest predicted time to first token, from the server's
- * prefill backlog and the part of the prompt that it has not cached. Routing by longest prefix alone would overload one server,
- * because most prompts begin alike. NVIDIA Dynamo's router uses the same rule; bench/routing.bench.ts compares it with others.
+ * Decides which model server gets each request (`ask`), and when. It picks the lowest predicted time to first token, from the
+ * server's backlog of prefill (prompt processing) and the part of the prompt that it has not cached. Routing by longest prefix
+ * alone would overload one server, because most prompts begin alike. NVIDIA Dynamo's router uses the same rule;
+ * bench/routing.bench.ts compares it with others.
  *
  *   request ──▶ fair queue ──next──▶ send ──▶ begun ──▶ ended
  *                  ▲                   └── failed or busy before the first token: retry on another server
  *
- * A server with a KV-cache budget takes a request only if its tokens fit. `KvMarket` then sets the callers' shares of the queue.
+ * A server may have a budget of tokens in its KV cache, and then takes a request only if the request's tokens fit. `KvMarket`
+ * sets the callers' shares of the queue in that case, and runs an auction in which a request can pay credits to skip the queue.
+ * Each server has a circuit breaker, whose state `closed` means that the server is up.
  *
  * This is a plain state machine, not an actor: its state concerns connections that end with the process, so nothing is stored. It
- * has no I/O or clock, and so also runs on recorded traffic. The caller performs the steps that `next` returns.
+ * has no I/O or clock, and so also runs on recorded traffic. The HTTP layer performs the steps that `next` returns.
  */
 import type { inference } from '../contracts/index.ts';
 import type { Admission } from '../../../core/structures/index.ts';
@@ -32,16 +35,22 @@ export interface RouterOptions {
 }
 
 interface RequestState {
-  /** The key of its queue. Requests in one queue can go to the same servers, which avoids head-of-line blocking. */
+  /**
+   * The key of its queue within the fair queue. All requests with one key have the same caller and can go to the same servers,
+   * which avoids head-of-line blocking.
+   */
   line: string;
   /** The servers that have failed or rejected it. */
   readonly tried: Set<number>;
   failures: number;
   sent: Dispatch | null;
-  /** The fraction of its prompt that each server had cached when it first entered the market. */
+  /** By server: the fraction of the prompt that was cached there when the request's market share was first computed. */
   cached?: readonly number[];
 }
 
+/**
+ * A request in progress at a server. `admission` is the permit of the server's circuit breaker, and `reading` tracks the prefill.
+ */
 interface Dispatch {
   readonly server: number;
   readonly admission: Admission;
@@ -51,7 +60,8 @@ interface Dispatch {
   isBegun: boolean;
 }
 
-const FAILURES_MAX = 3; // stops a request that crashes servers from reaching all; two bad servers are tolerated
+// Per request, so that a request that crashes servers does not reach all of them; two bad servers are tolerated.
+const FAILURES_MAX = 3;
 
 export class Router<A extends Ask> {
   readonly #servers: readonly Server[];
@@ -59,6 +69,7 @@ export class Router<A extends Ask> {
   readonly #queue: FairQueue<A>;
   readonly #market = new KvMarket<A>();
   readonly #requests = new Map<A, RequestState>();
+  /** Steps that are already decided. `next` returns them first. */
   readonly #due: Step<A>[] = [];
 
   constructor({ servers, atOnce, cacheBlocks, waitingMax }: RouterOptions) {
@@ -86,12 +97,14 @@ export class Router<A extends Ask> {
 
   /** Returns the next step to perform, or null if there is none until a request ends or time passes. */
   next(now: number): Step<A> | null {
+    // A `cut` (abort) step is skipped if its request has meanwhile ended, moved or begun its response.
     for (let due; (due = this.#due.shift()) !== undefined;)
       if (due.kind !== 'cut' || this.#isWaitingFor(due.ask, due.server)) return due;
     // Servers that are reserved for an earlier request, so that small requests cannot starve a large one.
     const reservedServers = new Set<number>();
     let best: number | 'none' | null = null;
     const fits = (ask: A): boolean => (best = this.#bestServer(ask, reservedServers, now)) !== null;
+    // The winner of an auction goes ahead of the fair order. `fits` stores the chosen server in `best`.
     const sale = this.#queue.size > 1 ? this.#market.auction(now) : null;
     if (sale !== null && fits(sale.ask) && best !== null) {
       this.#queue.remove(this.#requests.get(sale.ask)!.line, sale.ask);
@@ -101,6 +114,7 @@ export class Router<A extends Ask> {
     }
     const ask = this.#queue.take(fits, this.#hasBudget() ? (each) => this.#marketShare(each, now) : undefined);
     if (ask === null || best === null) return null;
+    // No earlier request was passed over for lack of tokens, so the fair order has had its turn and another auction may follow.
     if (reservedServers.size === 0) this.#market.reopenAuction();
     return best === 'none' ? this.#refuse(ask) : this.#send(ask, best, now);
   }
@@ -148,7 +162,8 @@ export class Router<A extends Ask> {
     const server = this.#servers[index]!;
     if (models !== null) server.models = new Set(models);
     server.failedChecks = answered ? 0 : server.failedChecks + 1;
-    // A health check says little about inference, so it only counts as the probe of a half-open circuit breaker.
+    // A health check says little about inference. A successful check therefore only counts as the trial request of a half-open
+    // circuit breaker.
     if (answered && server.state(now) === 'half-open') this.#report(server, server.breaker.admit(now), true, now);
     if (server.failedChecks < FAILED_CHECKS_MAX) return;
     this.#markDown(server, now);
@@ -210,6 +225,7 @@ export class Router<A extends Ask> {
     return Math.max(...this.#serversWithModel(ask).map((i) => this.#servers[i]!.kv.capacity));
   }
 
+  /** Reports an outcome to the server's circuit breaker. If the breaker opens, the server's cache is assumed to be lost. */
   #report(server: Server, admission: Admission, ok: boolean, now: number): void {
     if (admission.ok && server.breaker.report(admission.permit, ok, now) === 'open') server.cache.clear();
   }
@@ -231,7 +247,11 @@ export class Router<A extends Ask> {
     return having.length > 0 ? having : all;
   }
 
-  /** The servers that could take the request once they have capacity. */
+  /**
+   * The servers that could take the request once they have capacity: those that are up, have not been tried, and have a large
+   * enough budget. If no budget covers all of `tokens`, the servers with the largest budget qualify, provided that the prompt
+   * alone (`tokensMin`) fits.
+   */
   #eligible(ask: A, now: number): readonly number[] {
     const { tried } = this.#requests.get(ask)!;
     const kvCapacity = (i: number): number => this.#servers[i]!.kv.capacity;
@@ -267,7 +287,10 @@ export class Router<A extends Ask> {
     return this.#servers.some(({ kv }) => kv.capacity < Infinity);
   }
 
-  /** The request's share of the KV-cache market. A token is worth up to twice as much on a server that has the prompt cached. */
+  /**
+   * The request's share of the KV-cache market, in which the first request of each queue is a buyer. To a buyer, a token is worth
+   * up to twice as much on a server that has its prompt cached.
+   */
   #marketShare(ask: A, now: number): number {
     const demands = this.#queue.heads().flatMap((head) => {
       const eligible = new Set((head.tokens ?? 0) > 0 ? this.#eligible(head, now) : []);

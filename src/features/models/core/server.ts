@@ -1,6 +1,7 @@
 /**
  * The router's model of one server: what its prompt cache probably holds, its backlog of prefill (prompt processing), its prefill
- * speed, and its health. All of it is learned from requests. The caller supplies the time.
+ * speed, and its health. All of it is learned from requests. Prompts are measured in blocks of a fixed number of characters. The
+ * caller supplies the time.
  */
 import type { inference } from '../contracts/index.ts';
 import { type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
@@ -11,7 +12,8 @@ const BREAKER_RULES = {
   windowMs: 30_000,
   buckets: 30,
   failuresMax: null,
-  // Open on the failure rate only: some servers answer 500 to a bad request, and one caller must not take them out for everyone.
+  // The circuit breaker opens on the failure rate only. Some servers answer 500 to a bad request, and a few such requests from
+  // one client must not mark a server as down for everyone.
   failurePermilleMax: 500,
   volumeMin: 10,
   consecutiveMax: null,
@@ -23,9 +25,12 @@ const BREAKER_RULES = {
 /** The number of consecutive failed health checks after which a server is marked down. */
 export const FAILED_CHECKS_MAX = 3;
 const BLOCK_MS = 1; // the initial estimate; optimistic, so that every server is tried
-const DECAY = 0.95; // the weight that earlier measurements keep; about 20 requests count
+const DECAY = 0.95; // the factor by which each new measurement discounts earlier ones, so that about the last 20 requests count
 
-/** The prefill of one request. `work` is in blocks, and `isAwaited` is true until a stream's first token arrives. */
+/**
+ * The prefill of one request. `at` is when it was sent, and `work` is in blocks. `dueAt` plus the server's current
+ * `#correctionMs` is the predicted time of its first token. `isAwaited` is true until a stream's first token arrives.
+ */
 export interface Prefill {
   readonly at: number;
   readonly work: number;
@@ -51,7 +56,9 @@ export class Server {
   #correctionMs = 0;
   /** The number of streams that have not produced their first token. */
   #awaited = 0;
+  /** When the latest first token arrived. */
   #begunAt = 0;
+  /** Decaying sums of the measured prefill time and of the blocks processed in that time. */
   #measuredMs = 0;
   #measuredWork = 0;
 
@@ -75,7 +82,8 @@ export class Server {
   cost(blocks: readonly number[], now: number): number {
     const uncached = blocks.length - this.cache.cachedPrefixLength(blocks);
     const waitMs = this.#freeAt - now;
-    // Assume that an overdue first token takes as long again, so that a hung server does not look idle.
+    // If a first token is overdue, assume that it will take as long again as it is already late, so that a hung server does not
+    // look idle.
     const expectedMs = waitMs < 0 ? (this.#awaited > 0 ? -waitMs : 0) : waitMs;
     return expectedMs + (uncached + this.running) * this.blockMs;
   }
@@ -90,8 +98,8 @@ export class Server {
   }
 
   /**
-   * Updates the speed and the backlog when a response starts. Only streams show the prefill time, which counts from the later of
-   * the request's arrival and the previous first token.
+   * Updates the speed and the backlog when a response starts. Only a streamed response shows when the prefill ended. The prefill
+   * is taken to have started when the request was sent, or at the previous request's first token if that was later.
    */
   begun(prefill: Prefill, now: number): void {
     if (!prefill.isAwaited) return;
@@ -105,7 +113,10 @@ export class Server {
     prefill.isAwaited = false;
   }
 
-  /** Records the end of a request. `isRead` is false if its prompt was not prefilled, so that its work leaves the backlog. */
+  /**
+   * Records the end of a request. `isRead` is false if its prompt was not prefilled. Its work is then subtracted from the
+   * backlog.
+   */
   ended(prefill: Prefill, isRead: boolean): void {
     this.running -= 1;
     if (!isRead) this.#freeAt -= prefill.work * this.blockMs;

@@ -1,4 +1,7 @@
-/** The I/O of KV-cache admission: keeps the servers' budgets current, and gives each request its size and its client's weight. */
+/**
+ * The I/O of KV-cache admission, which sends a request to a model server only if its tokens fit in that server's budget. Keeps
+ * the servers' budgets current, and determines each request's size in tokens and its client's weight.
+ */
 import type { inference } from '../contracts/index.ts';
 import { KvCapacity } from './kv-capacity.ts';
 import type { Prompt } from './prompt.ts';
@@ -7,7 +10,7 @@ import { TokenCounter } from './token-counter.ts';
 export interface KvOptions {
   /** The budget of each server in tokens, or `auto` to read it from the server. */
   readonly budgets: readonly (number | 'auto')[];
-  /** The market weights, by client name. */
+  /** By client name: the client's relative share of the cache when requests have to wait. */
   readonly weights: ReadonlyMap<string, number>;
 }
 

@@ -4,7 +4,8 @@ import { routeUrl } from './server-url.ts';
 type Source = readonly [path: string, read: (body: string) => unknown];
 
 const SOURCES: readonly Source[] = [
-  // llama.cpp reports the context of one slot. By default all slots share it, and it does not report when they do not.
+  // llama.cpp reports the context size of one slot (a place for one concurrent request). By default all slots share one context,
+  // so this is the size of the whole cache. The server does not report whether it was configured otherwise.
   ['/v1/models', (body) => valueAt(body, 'data', '0', 'meta', 'n_ctx')],
   ['/props', (body) => valueAt(body, 'default_generation_settings', 'n_ctx')],
   ['/metrics', vllmTokens],

@@ -48,7 +48,10 @@ export interface Prompt {
   /** The client's name: the `x-skein-client` header, which may be percent-encoded, or else the `user` field. */
   readonly client: string;
   readonly isStream: boolean;
-  /** Whether its inputs are separate sequences, which need not be in the cache together. */
+  /**
+   * Whether the request's inputs are separate sequences, such as texts to embed, which need not be in the server's KV cache
+   * together.
+   */
   readonly isBatch: boolean;
   /** The maximum number of tokens in the response. */
   readonly outputTokens: number;
@@ -85,7 +88,10 @@ export function parsePrompt(path: string, headers: IncomingHttpHeaders, body: Bu
   };
 }
 
-/** The credits in `x-skein-bid`: 0 without the header, null if it is not a number. */
+/**
+ * Returns the credits that the client bids for skipping the queue, from the `x-skein-bid` header. Returns 0 without the header,
+ * and null if it is not a number.
+ */
 export function parseBid(headers: IncomingHttpHeaders): number | null {
   const text = String(headers['x-skein-bid'] ?? '0');
   return /^\d{1,15}(?:\.\d+)?$/.test(text) ? Number(text) : null;

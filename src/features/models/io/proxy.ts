@@ -27,11 +27,17 @@ export interface Call extends inference.InferenceRequest {
   readonly at: number;
   /** False for a route that only runs the tokenizer, whose token counts are not usage. */
   readonly usesModel: boolean;
-  /** Aborts the request at its server, or removes it from the queue. */
+  /**
+   * Aborts the request at its server, or removes it from the queue. The function is replaced when the request is sent or queued
+   * again.
+   */
   cut: (why: string) => void;
 }
 
-/** The routing decisions, without I/O. `Router` implements and documents these methods. */
+/**
+ * The routing decisions, without I/O. `Router` in ../core/router.ts implements and documents these methods. In the steps that
+ * `next` returns, `ask` is the request.
+ */
 export interface Routing extends BudgetedRouting {
   enqueue(call: Call): void;
   next(now: number): inference.Step<Call> | null;
@@ -46,21 +52,27 @@ export interface ProxyOptions {
   /** The servers' base URLs, without `/v1`. */
   readonly servers: readonly URL[];
   readonly routing: Routing;
+  /** Splits a prompt into blocks and hashes them, so that the routing can tell which server has the prompt's beginning cached. */
   readonly blocksOf: (parts: readonly string[]) => readonly number[];
   readonly metrics: Metrics;
   readonly port: number;
   readonly host: string;
   /** The interval and the timeout of health checks, in milliseconds. */
   readonly lookMs: number;
-  /** KV-cache admission control, or null to turn it off. */
+  /**
+   * KV-cache admission control, or null to turn it off. With it, each server has a budget of tokens, and a request waits until
+   * its tokens fit. A client can bid credits in an auction to skip that wait.
+   */
   readonly kv: KvOptions | null;
 }
 
 const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen images
-const HELD_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each is buffered until it is answered
+const HELD_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each body is buffered until its request is answered
 const REQUESTS_PER_SECOND = 2_000;
 const ARRIVAL_MS_MAX = 60_000; // the time limit for receiving a whole request
-const FIRST_BYTE_MS_MAX = 600_000; // until the first byte; long for unstreamed responses, and health checks find dead servers
+// The time limit for the first byte; it is long because an unstreamed response comes only when complete, and health checks find
+// dead servers sooner.
+const FIRST_BYTE_MS_MAX = 600_000;
 const PAUSE_MS_MAX = 120_000; // the longest pause within a response
 const RETRY_AFTER_MS = 1_000; // the wait after a busy response without Retry-After
 const RETRY_AFTER_MS_MAX = 30_000;
@@ -76,7 +88,7 @@ const UNFORWARDED_HEADERS =
   /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|host|content-length|expect|accept-encoding|x-skein-(client|bid))$/;
 
 export interface ModelProxy extends HealthServer {
-  /** The servers' display names. Like `tallies`, they are in the order of the servers. */
+  /** The servers' display names. They and `tallies`, the counters of each server, are in the order of `ProxyOptions.servers`. */
   readonly names: readonly string[];
   readonly tallies: readonly Readonly<Tally>[];
   /** The number of requests that were rejected without being served. */
@@ -150,7 +162,7 @@ class ProxyServer {
 
   answer(request: IncomingMessage, response: ServerResponse): void {
     if (request.headers.origin !== undefined) return refuse(response, 403, 'requests from browsers are not allowed');
-    // The model servers' own name for the readiness check.
+    // Model servers offer their readiness check under these paths, so the proxy accepts them too.
     if (request.url === '/health' || request.url === '/v1/health') request.url = '/readyz';
     const metrics = (): string => formatPrometheus(this.#metrics.read());
     if (handleHealthRequest(request, response, metrics, () => this.#readiness())) return;
@@ -209,13 +221,15 @@ class ProxyServer {
     }
   }
 
+  /** Reads and validates a request's body, counts its tokens if admission control is on, and queues it. */
   async #acceptRequest(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const at = performance.now();
     const chunks: Buffer[] = [];
     let bytes = 0;
     response.once('close', () => (this.#heldBytes -= bytes));
     try {
-      // Drain a rejected body, or the caller would see a broken connection instead of the error response.
+      // The stream is not destroyed on an early return, and `resume` below discards the rest of a rejected body. Otherwise the
+      // client would see a broken connection instead of the error response.
       for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
         bytes += chunk.length;
         this.#heldBytes += chunk.length;
@@ -257,7 +271,8 @@ class ProxyServer {
       at,
       cut: () => {
         this.#routing.ended(call, 'left', performance.now());
-        queueMicrotask(() => this.dispatch()); // a server may have been reserved for this request
+        // The routing may have kept a server free for this request, which others can now use.
+        queueMicrotask(() => this.dispatch());
       },
     };
     response.once('close', () => {
@@ -267,6 +282,10 @@ class ProxyServer {
     this.dispatch();
   }
 
+  /**
+   * Forwards a request to the server at `index`, and relays the response. `held` is the number of prompt blocks that the server
+   * probably has cached. `price` is the credits paid, if the request won an auction.
+   */
   #send(call: Call, index: number, held: number, price?: number): void {
     const { response, body } = call;
     const paid = price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
@@ -275,9 +294,13 @@ class ProxyServer {
     const usage = new UsageReader();
     const cancelQueued = call.cut;
     let isBegun = false;
-    // `asked`: in progress at this server. `told`: its end was reported to the routing. `moved`: queued for another server.
+    // The request's state at this server. `asked`: it is in progress. `told`: it has ended, and the routing knows. `moved`: it
+    // has ended here, and is queued for another server.
     let state: 'asked' | 'told' | 'moved' = 'asked';
-    /** Reports the end at this server. Returns true if the request was queued again for another server. */
+    /**
+     * Reports to the routing how the request ended at this server (see `inference.End`; `left` means that the client
+     * disconnected). Returns true if the request was queued again for another server.
+     */
     const end = (how: inference.End, restMs?: number): boolean => {
       tally[how] += 1;
       state = this.#routing.ended(call, how, performance.now(), restMs) ? 'moved' : 'told';
@@ -285,6 +308,7 @@ class ProxyServer {
       queueMicrotask(() => this.dispatch());
       return state === 'moved';
     };
+    // Handles a failed connection to the server. The client gets an error unless another server takes over.
     const onBroken = (why: string, how: inference.End = 'failed'): void => {
       if (state === 'moved' || (state === 'asked' && end(response.destroyed ? 'left' : how))) return;
       if (isBegun) response.destroy(); // a clean end would look like a complete response
@@ -292,7 +316,8 @@ class ProxyServer {
     };
     const { request: send } = process.getBuiltinModule(server.protocol === 'https:' ? 'node:https' : 'node:http');
     const headers = { ...call.headers, 'content-length': String(body.length), 'accept-encoding': 'identity' };
-    // Use a new connection: a kept-alive one that the server closes just as it is reused would look like a server failure.
+    // Use a new connection for each request. If the server closed a kept-alive connection just as it was reused, that would look
+    // like a server failure.
     const outgoing = send(routeUrl(server, call.path), {
       method: 'POST',
       headers,
@@ -310,7 +335,8 @@ class ProxyServer {
       const { statusCode: status = 502, headers: answered } = incoming;
       const restMs = retryAfterMs(answered);
       const isBusy = status === 429 || (status === 503 && restMs !== null);
-      // A 501 means that the server was started without this route, not that it is failing.
+      // If the server is overloaded or failing, retry on another server. If none is left, the error response is forwarded below.
+      // A 501 is not a failure: it means that the server was started without this route.
       if (
         (isBusy || (status >= 500 && status !== 501)) &&
         end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX))

@@ -4,7 +4,10 @@ export function routeUrl(server: URL, path: string): URL {
   return new URL(server.origin + server.pathname.replace(/\/$/, '') + path);
 }
 
-/** A distinct name for each server: its host and port, with the path and then a number where that is not enough. */
+/**
+ * Returns a distinct name for each server: its host and port. The path is added if servers share those, and a number if they
+ * share the path too.
+ */
 export function serverNames(servers: readonly URL[]): string[] {
   const names = servers.map(({ host, pathname }) =>
     servers.filter((other) => other.host === host).length > 1 ? host + pathname.replace(/\/$/, '') : host,

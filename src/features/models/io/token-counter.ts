@@ -1,20 +1,26 @@
-/** How many KV-cache tokens a request needs: by a server's own tokenizer where it offers one, else estimated from the size. */
+/**
+ * Counts the KV-cache tokens that a request needs. It asks a model server's tokenizer if one is available, and otherwise
+ * estimates from the size in bytes.
+ */
 import type { Prompt } from './prompt.ts';
 import { routeUrl } from './server-url.ts';
 
 export interface TokenNeed {
-  /** To reserve, for the prompt and the response. */
+  /** The tokens to reserve for the prompt and the response. */
   readonly tokens: number;
-  /** For the prompt alone, counted low, because a request is rejected on this figure. */
+  /**
+   * A low estimate for the prompt alone. It errs low because a request is rejected if this figure exceeds every server's budget.
+   */
   readonly tokensMin: number;
 }
 
 const TIMEOUT_MS = 5_000;
-const PAUSE_MS = 60_000; // before a server without a tokenizer is asked again
+const PAUSE_MS = 60_000; // how long to wait before a server without a tokenizer is asked again
 const [BYTES_PER_TOKEN_MIN, BYTES_PER_TOKEN_MAX] = [3, 6]; // code has about 3.5, and prose about 4.5
-const TEMPLATE_TOKENS = 32; // what a chat template adds to a prompt
-const MESSAGE_TOKENS = 8; // and to each message
+const TEMPLATE_TOKENS = 32; // the tokens that a chat template adds to a prompt
+const MESSAGE_TOKENS = 8; // the tokens that a chat template adds to each message
 const MEDIA_TOKENS = 1_500; // assumed for an image or a recording
+/** Matches a JSON string that holds an image or a recording in base64. */
 const MEDIA = /"(?:data:[^",]{0,100},|(?<="data":"))[A-Za-z0-9+/]{64}[^"]*"/g;
 
 export class TokenCounter {
@@ -57,7 +63,8 @@ export class TokenCounter {
         redirect: 'error',
       });
       const answer = await response.text();
-      // vLLM also answers 404 for an unknown model, which says nothing about the route.
+      // A 404 normally means that the server has no tokenizer, so it is not asked for a while. The exception is an error that
+      // names the model: vLLM also answers 404 for an unknown model.
       if (response.status === 404 && (model === '' || !answer.includes(model)))
         this.#pausedUntil.set(server, performance.now() + PAUSE_MS);
       const { tokens } = (response.ok ? JSON.parse(answer) : {}) as { readonly tokens?: unknown };
@@ -70,7 +77,10 @@ export class TokenCounter {
   }
 }
 
-/** The text of the parts without JSON's escapes, and the numbers of media files and of token ids among them. */
+/**
+ * Takes a prompt's parts, which are JSON texts. Returns their text without JSON's escapes, the number of media files in them, and
+ * the number of parts that are token ids instead of text.
+ */
 function extractContent(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
   const texts: string[] = [];
   let [media, ids] = [0, 0];

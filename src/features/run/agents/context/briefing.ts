@@ -1,7 +1,8 @@
 /**
- * Builds the repository context in the prompt of Skein's own model agent. The prefix is made from the run's base commit, so it is
- * identical for every task, machine and session, and a model server can cache it. The delta, which follows the task, describes
- * what has landed since.
+ * Builds the repository context (`Briefing`) in the prompt of Skein's own model agent. It has two parts. The `prefix` comes
+ * before the task. It holds the repository map, which lists files with their main symbols, and the repository's skills
+ * (`SKILL.md` instruction files). It is made from the run's base commit, so it is identical for every task, machine and session,
+ * and a model server can cache it. The `delta` follows the task, and describes what has landed since that commit.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { resolveContextSettings, parseModelArgv } from '../io/model/model-config.ts';
@@ -15,15 +16,21 @@ import { skillsText } from './skills-text.ts';
 
 const EMPTY_BRIEFING: Briefing = { prefix: '', delta: '' };
 
-/** `mask` hides the secrets that the run passes to its programs. */
+/**
+ * Returns a function that builds an attempt's briefing, and caches the prefixes. In its payload, `commits.run` is the run's base
+ * commit and `commits.attempt` is the commit that the attempt starts from. `mask` hides the secrets that the run passes to its
+ * programs.
+ */
 export function briefings(mask: (text: string) => string): (payload: work.AgentPayload) => Promise<Briefing> {
   const prefixes = new Map<string, Promise<string>>();
   return async ({ agent, commits, repository }) => {
     const model = parseModelArgv(agent.argv);
     if (commits === undefined || model === null) return EMPTY_BRIEFING;
+    // `map` is the size of the repository map in characters, and `share` says whether tasks share one prefix.
     const { map, share } = resolveContextSettings(model);
     const objects = await GitObjects.open({ exec: direct }, repository);
-    // A remote worker may lack the run's base commit, if the branch was moved to a history without it.
+    // Without a shared prefix, the overview of the attempt's own commit goes into the delta. This also applies on a remote worker
+    // that lacks the run's base commit, because the branch was moved to a history without that commit.
     if (!share || !(await objects.hasCommit(commits.run)))
       return { prefix: '', delta: mask(await repositoryOverview(objects, commits.attempt, map)) };
     const key = `${commits.run} ${map}`;
