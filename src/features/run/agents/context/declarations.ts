@@ -22,7 +22,10 @@ const SIGNATURE_CHARS_MAX = 240;
 const SIGNATURE_LINES_MAX = 20;
 const KEYWORD = /^(?:if|else|for|while|switch|catch|return|function|await|new|throw|sizeof|super|defined)$/;
 
-/** Matches a string literal, with any `=` before it. The quote of a Rust lifetime does not start one. */
+/**
+ * Matches a string literal, with any `=` before it. The apostrophe of a Rust lifetime, as in `&'a`, is not taken as the start of
+ * a string.
+ */
 const QUOTED = /(=\s*[a-z]?|)(["`]|(?<!&)'(?!\w+[>,:][ ('>]))((?:\\.|(?!\2)[^\\\n])*)\2/g;
 const SCRIPT_KIND = String.raw`(?:function\*?|class|interface|type|enum|namespace)`;
 const JVM_MODIFIERS = String.raw`(?:(?:public|internal|protected|open|abstract|final|sealed|static|data|partial|case|enum|inline|suspend|override|async|readonly) )*`;
@@ -106,8 +109,8 @@ export function findDeclarations(path: string, text: string): Declaration[] {
 }
 
 /**
- * Returns the signature at line `at`, up to the first of `ends` outside brackets. Comments are removed and strings are elided,
- * except for a short word, which may be a literal type.
+ * Returns the signature at line `at`. It ends at the first character outside brackets that occurs in `ends`. Comments are removed
+ * and strings are elided, except for a short word, which may be a literal type.
  */
 function signatureAt(lines: readonly string[], at: number, ends: string): string {
   const text = lines
@@ -118,6 +121,7 @@ function signatureAt(lines: readonly string[], at: number, ends: string): string
       before === '' && /^[a-z-]{0,16}$/i.test(value) ? all : `${before}${quote}…${quote}`,
     )
     .replaceAll(/\/\*[^]*?\*\/|(?:^|\s)(?:\/\/|# ).*/g, '');
+  // In `const f = (a) => ...` the parameters follow the first `=`, so that `=` does not end the signature.
   const isFunctionValue = /^[^(=\n]*= ?(?:async )?(?:function\b|\([^()]*\)(?:: [^=\n]+)? ?=>)/.test(text);
   let [depth, end, skips] = [0, 0, isFunctionValue ? 1 : 0];
   for (; end < text.length; end++) {

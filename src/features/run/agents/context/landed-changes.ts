@@ -26,14 +26,15 @@ export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['wo
       const changes = await Promise.all((await objects.changes(commits)).map((files) => describeChange(objects, files)));
       return { ...result, changes };
     } catch {
-      return result; // the branch has already moved, so do not fail; the task's result falls back to the attempt's files
+      // The changes have landed, so do not fail; without a summary, later tasks are told the files that the attempt changed.
+      return result;
     }
   };
 }
 
 /**
- * Summarizes one change. Files with changed declarations come first, and what exceeds the limits is only counted. With
- * `onlyOutline`, a modified file whose declarations are unchanged is left out.
+ * Summarizes one change. Files with changed declarations come first. Files and signatures beyond the size limits are only
+ * counted. If `onlyOutline` is set, a modified file whose declarations are unchanged is left out.
  */
 export async function describeChange(
   objects: GitObjects,

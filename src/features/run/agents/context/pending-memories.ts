@@ -1,7 +1,7 @@
 /**
- * Stores the memories that wait for the outcome of an attempt, one file each. They are kept out of the run's records and ledger,
- * from which they could not be erased. A file is deleted once its memory is stored ("learned"), so that no fork, restore or
- * replay can learn it again.
+ * Stores the memory entries that wait for the outcome of an attempt, one file each. They are kept out of the run's records and
+ * ledger, from which they could not be erased. A file is deleted once its entry is in the memory store ("learned"), so that no
+ * fork, restore or replay of the run can store the entry again.
  */
 import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
@@ -48,8 +48,11 @@ export function runsWithPending({ home }: Places): string[] {
 }
 
 /**
- * Decides whether to learn or drop a pending memory, or to wait. Only `wait` can change later, so any process may act on the
- * result if it read the task after the file.
+ * Decides whether to learn or drop a pending entry, or to wait. An objection is always learned. A rejection is learned once the
+ * run has recorded it. A proposal is learned if the change of its attempt lands, also through later attempts that continue that
+ * attempt.
+ *
+ * `learn` and `drop` are final, so any process may act on the result. It must have read `task` after it read the entry's file.
  */
 export function pendingMemoryAction(
   { kind, fence }: PendingMemory,
@@ -70,12 +73,15 @@ export function pendingMemoryAction(
     : 'drop';
 }
 
-/** Whether the next attempt continues this attempt's change and session, without the change having been rejected. */
+/** Whether the next attempt continues this attempt's change and agent session, without the change having been rejected. */
 export function isContinued({ outcome, resumable }: work.AttemptRecord): boolean {
   return resumable === true && ['interrupted', 'asked', 'continued'].includes(outcome);
 }
 
-/** Records the ids of memories that the run received or produced, because its transcripts may quote them. */
+/**
+ * Records the ids of the entries that the run received or produced. Its transcripts may quote them, which matters when an entry
+ * is erased.
+ */
 export function noteUse(places: Places, run: string, ids: readonly string[]): void {
   if (ids.length > 0) appendFileSync(join(places.runDirectory(run), 'memories'), `${ids.join('\n')}\n`);
 }

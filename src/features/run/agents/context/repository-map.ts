@@ -42,7 +42,8 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
     // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
-  // Imports are counted by bare file name, so files with the same name split the count.
+  // `imports` counts how many files mention each word in an import line. A file is matched by its bare name, so files with the
+  // same name split the count.
   const filesByName = Map.groupBy(sources, ({ path }) => importName(path));
   const importCount = (stem: string): number => (imports.get(stem) ?? 0) / filesByName.get(stem)!.length;
   const ranked = ordered
@@ -53,11 +54,12 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
 }
 
 /**
- * Renders the map in at most `chars` characters, or returns '' if not even the heading fits. `files` are in order of importance,
- * and `unread` is how many were not read for symbols.
+ * Renders the map in at most `chars` characters, or returns '' if not even the heading fits. `files` are in order of importance.
+ * `unread` is the number of source files whose symbols are unknown because they were not read.
  */
 export function mapText(files: readonly MappedFile[], chars: number, unread = 0): string {
   const all = files.length;
+  // Renders the names of the first `named` files, and the symbols of the first `described` files.
   const render = (named: number, described: number): string => {
     const lacking = unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
     const left = [
@@ -76,6 +78,7 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   const hasAllNames = mayFit && render(all, 0).length <= (2 * chars) / 3;
   const withFirst = (count: number): string => render(hasAllNames ? all : count, count);
   let [low, high] = [0, Math.min(all, chars)];
+  // Binary search for the largest number of files whose symbols fit.
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
     if (withFirst(middle).length <= chars) low = middle;

@@ -9,6 +9,7 @@ import type { MemoryAccess } from '../../../memory/remote.ts';
 import { listMemories } from '../../../memory/list-memories.ts';
 import type { AgentMemory } from '../../types.ts';
 
+/** The idle timeout for the connection to the memory store. */
 const IDLE_MS = 1000;
 
 export function repositoryMemory(home: string): AgentMemory & { close(): Promise<void> } {
@@ -35,11 +36,13 @@ export function repositoryMemory(home: string): AgentMemory & { close(): Promise
 }
 
 /**
- * Whether the memory has a scope that coding agents can read. Most have only the timings of runs and a person's private notes.
+ * Whether the store has a scope that coding agents can read: any scope but the private one of an `agent/...` that is not a coding
+ * agent. Most stores have only the timings of runs and a person's private notes.
  */
 function hasSharedScope(home: string): boolean {
   if (!hasMemory(home)) return false;
   const stored = listMemories(home).find(({ host }) => host === null);
-  if (stored === undefined || stored.isEncrypted) return true; // cannot tell without opening it, which also reports any error
+  // An encrypted store must be opened to tell, and opening also reports any error.
+  if (stored === undefined || stored.isEncrypted) return true;
   return readStore(stored.store, [[memory.MEMORY_ROOM, 'scope']]).records.some(({ key }) => !/^agent\/(?!coding\/)/.test(key));
 }

@@ -9,14 +9,20 @@ import { GitObjects } from './git-objects.ts';
 
 export { resultLines } from '../io/results-text.ts';
 
-/** Returns the results of all landed tasks. With `task`, returns those of its dependencies, followed by its own. */
+/**
+ * Returns the results of all landed tasks. If `task` is given, returns only the results of that task's dependencies, followed by
+ * its own result.
+ */
 export function landedResults({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {
   const byId = new Map(tasks.map((each) => [each.spec.id, each]));
   const chosen = task === undefined ? tasks : [...task.needs, task.id].flatMap((id) => byId.get(id) ?? []);
   return chosen.flatMap((each) => landedTaskResult(each) ?? []);
 }
 
-/** Returns the shared prompt prefixes of the model agents, or null if the run's base commit is no longer in the repository. */
+/**
+ * Returns the text that precedes every task in the prompts of Skein's built-in model agents: the repository map and skills.
+ * Agents with the same map size share one entry. Returns null if the run's base commit is no longer in the repository.
+ */
 export async function sharedPromptPrefixes(
   repository: string,
   { run: { spec } }: RunView,

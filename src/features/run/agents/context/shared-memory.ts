@@ -1,7 +1,9 @@
 /**
- * Connects a live run to the memory. It answers the agents' recall requests, and stores ("learns") their proposals and the
- * reasons of reviewers. The run's actor is not involved. A memory that fails or hangs produces a note in the summary, and never
- * fails a task.
+ * Connects a live run to the memory store. It answers the agents' recall requests, and stores ("learns") two kinds of entries:
+ * notes that agents propose, and the reasons of reviewers. An entry first waits in a file as "pending" until the outcome of its
+ * attempt is known (pending-memories.ts). `fence` is an attempt's number.
+ *
+ * The run's actor is not involved. If the store fails or hangs, the run's summary gets a note, and no task fails.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -20,7 +22,10 @@ import { repositoryMemory } from './repository-memory.ts';
 
 const PROPOSALS_MAX = 10; // per attempt
 const TIMEOUT_MS = 20_000;
-/** Limits for the memories in a prompt or a tool's answer: their number, the characters of each, and the characters in total. */
+/**
+ * Limits for the entries in a prompt and in a tool's answer: their number (`limit`), the characters of one entry (`each`), and
+ * the characters in total (`all`).
+ */
 const PROMPT_LIMITS = { limit: 8, each: 1500, all: 6000 };
 const ANSWER_LIMITS = { limit: 20, each: 16_384, all: 20_000 };
 
@@ -33,7 +38,7 @@ export interface SharedMemoryOptions {
   readonly view: () => RunView | null;
   /** Hides the secrets that the run passes to its programs. */
   readonly mask: (text: string) => string;
-  /** A memory to use instead of the repository's, such as a fleet's. */
+  /** A memory store to use instead of the repository's, such as a fleet's. */
   readonly supplied: AgentMemory | undefined;
 }
 
@@ -56,8 +61,9 @@ export class SharedMemory {
   }
 
   /**
-   * Handles a memory request, and never rejects. `match` and `unreachable` come from the activity that runs the agent, and the
-   * other commands from the agent.
+   * Handles a memory request, and never rejects. The agent sends `recall` and `propose`. The activity that runs the agent sends
+   * `match`, to get the entries for the task's prompt, and `unreachable`, to report that it could not open the agent's socket for
+   * these requests.
    */
   async answer(payload: work.AgentPayload, { verb, text, question }: ControlRequest): Promise<ControlAnswer> {
     if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
@@ -79,7 +85,8 @@ export class SharedMemory {
   }
 
   /**
-   * Saves the reason for a rejection. It is called before the run receives the decision, so that a crash cannot lose the reason.
+   * Saves a person's reason for rejecting a held change, as a pending entry. It is called before the run receives the decision,
+   * so that a crash cannot lose the reason.
    */
   async beforeReview({ task: id, change, decision, comment, by }: work.Review): Promise<void> {
     const task = this.#options.view()?.tasks.find(({ spec }) => spec.id === id);
@@ -88,6 +95,7 @@ export class SharedMemory {
       await this.#keepReason('rejection', task!.spec, held.fence, by.replace(/ <.*/s, ''), comment);
   }
 
+  /** Wraps the reviewer agent's activity, so that its reason for objecting to a change is stored. */
   withObjections(review: Reviewer): Reviewer {
     return async (payload, io) => {
       const result = await review(payload, io);
@@ -103,11 +111,11 @@ export class SharedMemory {
     this.#landed = run.landed;
   }
 
-  /** Learns the pending memories whose attempts have been decided. Never rejects. */
+  /** Stores the pending entries whose attempts have been decided. Never rejects. */
   async learn(): Promise<void> {
     const { places, run, view, supplied } = this.#options;
-    // A fleet's run may be opened without the fleet's memory, as for a person's reply. Its memories then stay pending for the
-    // fleet.
+    // A fleet's run may be opened without the fleet's memory store, for example to deliver a person's reply. The run's entries
+    // then stay pending until the fleet opens it again.
     if (this.#isOff || (supplied === undefined && existsSync(suppliedMemoryMarker(places, run)))) return;
     const onLearned = (one: RememberedMemory): void => void this.#remembered.set(`${one.task} ${one.id}`, one);
     const what = 'not stored yet, and tried again later';
@@ -121,18 +129,22 @@ export class SharedMemory {
     await withTimeout(Promise.allSettled([this.#leftovers, this.#repositoryMemory.close()])).catch(() => {});
   }
 
-  /** Returns the view with the memories that this session stored, and notes on any errors. */
+  /** Returns the view with the entries that this session stored, and notes on any errors. */
   addTo(view: RunView): RunView {
     const memory = { remembered: [...this.#remembered.values()], notes: [...this.#notes.values()] };
     return memory.remembered.length + memory.notes.length === 0 ? view : { ...view, memory };
   }
 
+  /**
+   * Returns the entries that match an attempt's task. Pending entries are processed first, so that they can be among the results.
+   */
   async #match(payload: work.AgentPayload): Promise<MemoryNote[]> {
     const { places, repository, run, view } = this.#options;
     const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
     const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
     const before = earlier.at(-1);
-    // The earlier edits no longer apply and this attempt starts afresh, so drop the proposals that came with them.
+    // This attempt was meant to continue the previous attempt, but those edits no longer apply and it starts afresh. Drop the
+    // proposals that came with those edits.
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
       for (const { kind, task: id, fence, path } of readPending(places, run))
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
@@ -141,6 +153,7 @@ export class SharedMemory {
     return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), PROMPT_LIMITS);
   }
 
+  /** Searches the store, and returns the entries that fit in `bounds`, with secrets masked. */
   async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof PROMPT_LIMITS): Promise<MemoryNote[]> {
     const { places, run, mask, supplied } = this.#options;
     const { found, gaps } = await (supplied ?? this.#repositoryMemory).recall(
@@ -153,7 +166,8 @@ export class SharedMemory {
     const notes = found.flatMap(({ id, text: whole, author, from = author, at }): MemoryNote[] => {
       const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(whole)];
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
-      // Proposals are not reviewed, so they must not influence the reviewer of later changes.
+      // Skip an entry that does not fit. Also hide the proposals of coding agents from the reviewer: nobody reviews them, so they
+      // must not influence the review of later changes.
       if (shown.length > left || (role === 'reviewer' && name.startsWith('coding/'))) return [];
       left -= shown.length;
       return [{ id, text: shown, author: name, date: new Date(Math.min(at, Date.now())).toISOString().slice(0, 10) }];
@@ -209,8 +223,8 @@ export class SharedMemory {
 }
 
 /**
- * Returns an agent's identity in the memory. The role prefix prevents an agent from taking the operator's name, and with it their
- * rights.
+ * Returns an agent's identity in the memory store. The role prefix prevents an agent from taking the operator's name, and thereby
+ * the operator's rights.
  */
 function memoryIdentity(role: 'coding' | 'reviewer', name: string): string {
   return `${role}/${

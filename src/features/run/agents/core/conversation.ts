@@ -1,6 +1,9 @@
 /**
  * The rules for the conversation between a task's agent and people: questions, replies and manual edits. The run's actor decides
  * by these rules, and commands use them to explain why a reply is rejected.
+ *
+ * Besides text, a reply may carry an `edit`, which is a person's manual changes to the task's files, or a `merge`, which asks the
+ * agent to merge another commit.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
@@ -10,15 +13,15 @@ import { ATTEMPTS_MAX } from '../../core/record-size.ts';
 import { isBusy } from '../../core/records.ts';
 import { taskRivals } from './rivals.ts';
 
-/** The total length of the message texts that a task record keeps, and that its agent is sent. */
+/** The maximum total length of the message texts in a task record. The agent's prompt includes all texts that are kept. */
 const KEPT_CHARS_MAX = 32_000;
 const UNREAD_CHARS_MAX = 24_000;
 const MESSAGES_MAX = 300;
 const MERGES_MAX = 50;
 
 /**
- * Returns the task that receives a message addressed to `id`. A reply to a landed task creates a follow-up task, so this is the
- * newest follow-up if there is one.
+ * Returns the task that receives a message addressed to `id`. A reply to a landed task creates a follow-up task, whose `follows`
+ * names the original. The result is the newest follow-up if there is one.
  */
 export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
   const first = tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
@@ -41,6 +44,7 @@ export function replyRejectionReason(
   if (cancelledBy !== undefined) return `${name} was cancelled by ${cancelledBy}`;
   if (spec.judge.length > 0 || taskRivals(agents, spec).length > 0)
     return `${name} belongs to a goal or to competing agents, so it has no conversation`;
+  // An agent with `only` set works for one goal only, and so cannot act on a reply.
   if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
   if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
@@ -50,6 +54,7 @@ export function replyRejectionReason(
     return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
   if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX)
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
+  // Edits are refused while the task is in progress, or if it has moved on since they were prepared (`step` differs).
   const isInProgress = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
   return edit !== undefined && (isInProgress || edit.step !== task.step)
     ? `${name} is being worked on, so it cannot take edits now`
@@ -84,15 +89,18 @@ export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
 
 /**
  * Whether the task should wait for a reply: its last attempt made no new edits, and the agent's final message (`said`) asks a
- * question or answers a person. `taken` is the diff collected from the agent's workspace.
+ * question or answers a person. `taken` is the diff collected from the agent's workspace. A task that the user did not write
+ * (`given` is false) never waits.
  */
 export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {
   const [attempt, before] = [task.attempts.at(-1)!, task.attempts.at(-2)];
   const { said = '', failure, editedBy } = attempt;
   if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
     return false;
-  // Resolving a conflict in favour of the other commit changes no files, but still counts as an edit.
+  // In a merge, resolving every conflict in favour of the other commit changes no files. That still counts as work, so the task
+  // waits only if the agent asks a question.
   if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
+  // A diff that equals the previous attempt's contains no new edits.
   if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
   return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fence === attempt.fence);
 }

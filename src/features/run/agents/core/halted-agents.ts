@@ -15,8 +15,9 @@ export function isAgentHalted({ held = [] }: work.RunRecord, agent: work.AgentSp
 }
 
 /**
- * Filters out the halted agents. Returns all agents if the task names its agent or its competing agents (`rivals`), or if every
- * general-purpose agent (one that is not tied to a goal by `only`) is halted.
+ * Returns the agents from which the task's agent is chosen, without the halted ones. In two cases the list is returned
+ * unfiltered, so that the task waits for a halted agent: the task names its agent or its `rivals`, or every general-purpose agent
+ * is halted. A general-purpose agent is one that `only` does not tie to a goal.
  */
 export function withoutHaltedAgents(
   run: work.RunRecord,

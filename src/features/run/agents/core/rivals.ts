@@ -1,21 +1,28 @@
 /**
- * Chooses the agent for a task's next attempt, and holds the rules for rivals: agents that compete on one task, one after another
- * and from the same base commit, in a "round". An attempt that passes vetting becomes a candidate, and the candidate that closes
- * (fixes) the most findings is queued first. These functions keep no state.
+ * Chooses the agent for a task's next attempt, and holds the rules for rivals. Rivals try one task one after another and from the
+ * same base commit, in a "round".
+ *
+ * A goal's task asks to fix "findings", which are problems that its probe reported. "Vetting" (`vet`) runs the goal's judge and
+ * the affected tests on an attempt's change, and lists the findings that the change closes (fixes). An attempt that passes
+ * vetting becomes a candidate. The candidate that closes the most findings is queued for landing first. `fence` is an attempt's
+ * number. These functions keep no state.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
 type Agents = readonly work.AgentSpec[];
 
 const RIVAL_FAILURES_MAX = 2; // per round: a first attempt, and one retry with the reason for the rejection
-const RECORDED_IN_FULL = 2; // the number of attempts for which a record has space with all details
+const RECORDED_IN_FULL = 2; // how many attempts fit in a task's record with all their details
 /** The characters that a task's 256 KiB record may spend on the lists of closed findings. */
 const CLOSED_CHARS = 96 * 1024;
 
 /** The next attempt at a task. */
 export interface AttemptChoice {
   readonly agent: string;
-  /** 1 is a first attempt, 2 a retry by the same agent with its diff and the error, and 3 a fresh start. */
+  /**
+   * How far the task has escalated: 1 is a first attempt, 2 a retry by the same agent with its diff and the error, and 3 a fresh
+   * start.
+   */
   readonly tier: 1 | 2 | 3;
   /** The failed attempt whose edits it starts from, if any. */
   readonly again: work.AttemptRecord | null;
@@ -38,6 +45,7 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
     return { agent, tier: again === null ? 1 : 2, again };
   }
   const tier = task.failures === 0 ? 1 : task.failures === 1 ? 2 : 3;
+  // An agent with `only` set works for one goal only.
   const generalAgents = agents.filter(({ only }) => only === null);
   const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
   const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
@@ -49,7 +57,10 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
   return name === undefined ? null : { agent: name, tier, again };
 }
 
-/** Returns the task's current round, or a new one. `left` lists the rivals that still have a turn. */
+/**
+ * Returns the task's current round, or a new round. `left` lists the rivals that still have a turn. The round consists of the
+ * attempts with a number above `since`.
+ */
 export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalRound {
   return task.round ?? { base: null, left: taskRivals(agents, task.spec), since: task.fence };
 }
@@ -89,8 +100,8 @@ export function maxRivalFailures(agents: Agents, task: work.TaskRecord): number 
 }
 
 /**
- * Creates a follow-up task for the findings that other candidates closed but the winner did not. It starts after the winner's
- * change has landed. Returns null if there are no such findings.
+ * Creates a follow-up task for the findings that other candidates closed but the winner did not. Its id has a numeric suffix,
+ * such as `lint.2` after `lint`. It starts after the winner's change has landed. Returns null if there are no such findings.
  */
 export function followUp(
   task: work.TaskRecord,
@@ -131,7 +142,10 @@ export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
   });
 }
 
-/** Scales the per-attempt size limit `max` down when more rivals share the task's record. */
+/**
+ * Returns one attempt's share of the task's record. `max` is the size limit for a task with up to `RECORDED_IN_FULL` rivals, and
+ * is scaled down if there are more.
+ */
 export function attemptShare(task: work.TaskSpec, max: number): number {
   return Math.ceil((max * RECORDED_IN_FULL) / Math.max(RECORDED_IN_FULL, task.rivals.length));
 }

@@ -53,8 +53,8 @@ export function parseAcpCommand(
 }
 
 /**
- * Returns the name of the preset whose environment variables and state folders this command needs, or null if the program is
- * unknown.
+ * Returns the name of the preset (Skein's built-in configuration for an agent CLI) whose environment variables and state folders
+ * this command needs, or null if the program is unknown.
  */
 export function acpPresetName(argv: readonly string[]): string | null {
   return findKnownAgent(argv)?.preset ?? null;

@@ -5,7 +5,10 @@
 import { basename } from 'node:path';
 
 export interface KnownAgent {
-  /** The preset whose environment variables and state folders the agent shares. */
+  /**
+   * The name of the preset (Skein's built-in configuration for an agent CLI) whose environment variables and state folders this
+   * agent uses too.
+   */
   readonly preset: string;
   readonly install: string;
   /** Default environment variables. Values that the user passes take precedence. */
