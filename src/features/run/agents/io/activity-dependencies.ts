@@ -36,6 +36,9 @@ export interface AgentActivityDependencies {
   readonly meter?: (task: string, agent: string, budget: number | null) => MeteredAttempt;
   /** Records what the attempt has used so far. */
   readonly onUsage?: (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
-  /** Snapshots the user's refs, config, hooks and stash. The returned function lists what has changed since. */
+  /**
+   * Snapshots the refs, config, hooks and stash of the user's repository. The returned function lists what has changed since, to
+   * detect an unsandboxed agent that modified them.
+   */
   readonly watch: (repository: string) => Promise<() => Promise<string[]>>;
 }

@@ -2,6 +2,10 @@
  * Implements the `work.agent` activity, which runs one agent process on one task in a private workspace. The agent receives its
  * task, the failures of earlier attempts and the results of the tasks that it depends on. Later activities collect and check its
  * changes: this one does not commit or merge, and its result does not indicate whether the task succeeded.
+ *
+ * A "preset" is Skein's built-in configuration for an agent CLI such as Claude Code. `agent.usage` names the format of the
+ * program's output, and `usage` holds what was parsed from it: cost, tokens, the agent's session id and its final message
+ * (`said`).
  */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
@@ -35,11 +39,13 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
     await clear(); // remove leftovers of a crashed attempt
     mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
+    // Without the full sandbox, the agent could modify the user's own repository. Any such changes are reported in `touched`.
     const changes = payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
     const { memory: ask } = dependencies;
     let memory = NO_MEMORY;
     try {
-      // Recorded agents and goal programs (those with `only` set) read no prompt, so they get no memories.
+      // Recorded agents, which only apply a stored patch, and a goal's own programs (those with `only` set) read no prompt, so
+      // they get no memories.
       if (ask !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
         memory = await openMemoryAccess((request) => ask(payload, request), scratch, temp, io.signal);
       const result =
@@ -56,7 +62,10 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
 
 type AgentOutcome = Omit<work.AgentResult, 'touched'>;
 
-/** Runs the agent program and builds its result. If the session to resume is gone, starts the program again with a new one. */
+/**
+ * Runs the agent program and builds its result. If the agent no longer has the session that it was to resume, starts the program
+ * again with a new session. `over` in the result is the limit that the program exceeded.
+ */
 async function runAgent(
   payload: work.AgentPayload,
   io: ActivityIo,
@@ -85,6 +94,7 @@ async function runAgent(
   const error = result.ended === 'exit' ? findAgentError(agent, ran) : null;
   const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, first.env);
   const said = lastChars(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX);
+  // A program that failed or was killed may not have reported its cost, so the estimate from its token counts is used.
   const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
   return {
     exitCode: result.exitCode,
@@ -108,7 +118,10 @@ const GEMINI_EXIT_LOGIN = 41;
 /** What the pi and Copilot CLIs print instead of an error event when they are not logged in. */
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
-/** Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error. */
+/**
+ * Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error.
+ * `isOwn` marks a message that is the program's own, and not an error from the model provider.
+ */
 function findAgentError(
   { usage: format }: work.AgentSpec,
   { result: { exitCode, stderr }, usage: { error } }: AgentProcessOutcome,
@@ -117,7 +130,7 @@ function findAgentError(
   const lines = plainText(stderr).split('\n');
   if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
     return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
-  // Gemini uses the HTTP status as its exit code, which keeps only the low byte.
+  // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status from it.
   if (format === 'gemini-json' && error !== null)
     return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
   const named = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
@@ -137,8 +150,8 @@ function stateHint(message: string, { agent, sandbox }: work.AgentPayload): stri
 }
 
 /**
- * Appends a suggested fix to a login error. A login that works outside Skein fails inside it if the sandbox hides the credentials
- * or the environment variable is not passed on.
+ * Appends a suggested fix if the model provider's `refusal` is a login error. A login that works outside Skein fails inside it if
+ * the sandbox hides the credentials or the environment variable is not passed on.
  */
 function withRemedy(
   refusal: work.ProviderRefusal | null,
@@ -191,8 +204,8 @@ async function applyRecording(
 }
 
 /**
- * Whether resuming failed because the session no longer exists. Returns false once anything was spent, because restarting would
- * pay for the same work twice.
+ * Whether resuming failed because the session no longer exists, which the program reports with the text `preset.resumeLost`.
+ * Returns false once anything was spent, because restarting would pay for the same work twice.
  */
 function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): boolean {
   if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
@@ -200,7 +213,10 @@ function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): 
   return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(preset.resumeLost);
 }
 
-/** Removes files that the agent program created for its own use at the workspace root. Entries that existed before are kept. */
+/**
+ * Removes files that the agent program created for its own use at the workspace root. `preset.litter` lists the prefixes of their
+ * names. The entries in `before` existed already, and are kept.
+ */
 async function removeAgentFiles(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
   if (preset?.litter === undefined) return;
   for (const name of await readdir(workspace).catch(() => [])) {

@@ -1,7 +1,7 @@
 /**
  * Selects which of the user's environment variables an agent receives. Credentials are listed by name in the agent's spec
  * (`passEnv`), so their values are masked in all output. Settings such as a proxy, region or model are not secret and are looked
- * up at each start.
+ * up at each start. A preset, Skein's built-in configuration for an agent CLI, says which variables that CLI reads.
  */
 import type { Preset } from './presets/preset-table.ts';
 
@@ -10,7 +10,10 @@ type Env = Readonly<Record<string, string | undefined>>;
 const PROXY = ['HTTP_PROXY', 'HTTPS_PROXY', 'ALL_PROXY', 'NO_PROXY'].flatMap((name) => [name, name.toLowerCase()]);
 const NETWORK = [...PROXY, 'NODE_USE_ENV_PROXY', 'NODE_USE_SYSTEM_CA', 'REQUESTS_CA_BUNDLE', 'CURL_CA_BUNDLE', 'DO_NOT_TRACK'];
 
-/** Cloud credentials grant far more than model access, so they are passed only if the user selected that cloud for the agent. */
+/**
+ * Cloud credentials grant far more than model access, so they are passed only if the user selected that cloud for the agent.
+ * `folder` is where the cloud's tools store a login, and `key` matches the variables that make that folder unnecessary.
+ */
 const CLOUDS = {
   aws: { variables: ['AWS_*'], folder: '~/.aws', key: /^AWS_(?:ACCESS_KEY_ID|BEARER_TOKEN_BEDROCK|CONTAINER_CREDENTIALS_)/ },
   google: {
@@ -23,7 +26,7 @@ const CLOUDS = {
 
 const CREDENTIAL = /_(?:KEY|KEY_ID|TOKEN|TOKEN_BEDROCK|SECRET|PASSWORD|PASSPHRASE|HEADERS|CONFIG_CONTENT|SET_ENV)$/;
 
-/** Names for `passEnv`: the preset's keys, and every other credential of its providers that is set. */
+/** Returns the names for `passEnv`: the preset's API key variables, and every other credential of its providers that is set. */
 export function credentialNames(preset: Preset | undefined, env: Env): string[] {
   return [...(preset?.keys ?? []), ...matchingVariableNames(preset, env).filter((name) => CREDENTIAL.test(name))];
 }
@@ -48,6 +51,7 @@ export function hasProxy(env: Env): boolean {
   return Object.keys(env).some((name) => /^https?_proxy$/i.test(name) && env[name] !== '');
 }
 
+/** Returns the clouds that `env` selects, each with the name of the variable that selects it. */
 function enabledClouds(preset: Preset | undefined, env: Env): (readonly [string, (typeof CLOUDS)[keyof typeof CLOUDS]])[] {
   return Object.entries(preset?.clouds ?? {})
     .filter(([name]) => !/^(?:0|false|no|off|)$/i.test(env[name] ?? ''))

@@ -1,12 +1,13 @@
 /**
- * Builds an agent's prompt and expands its command template. Values are passed as arguments or environment variables, never as
- * shell text, so task text, check output and file names cannot inject commands. Does no I/O.
+ * Builds an agent's prompt, and expands the placeholders such as `{task}` in its command template. Values are passed as arguments
+ * or environment variables, never as shell text, so task text, check output and file names cannot inject commands. Does no I/O.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { directoryText } from './task-directory.ts';
 import { resultsText } from './results-text.ts';
 import { PLACEHOLDER, shellLine } from './shell-line.ts';
 
+/** The value of each placeholder. */
 export interface CommandValues {
   /** The task's title and text. */
   readonly task: string;
@@ -15,14 +16,18 @@ export interface CommandValues {
   /** What was wrong with the earlier attempts of this task. */
   readonly failure: string;
   readonly workspace: string;
+  /** The id of the agent's own session to resume, or ''. */
   readonly session: string;
   /** The full prompt for a model: instructions, task, claims, checks and earlier failures. */
   readonly prompt: string;
+  /** A directory for the attempt's files outside the workspace. */
   readonly scratch: string;
+  /** The attempt's budget in dollars, or '' if it has none. */
   readonly usd: string;
 }
 
-const FAILURE_BYTES_MAX = 48 * 1024; // the task file contains the untruncated failures
+// Only for the prompt; the JSON file that describes the task to the agent has the untruncated failures.
+const FAILURE_BYTES_MAX = 48 * 1024;
 /** Linux limits one argument or variable to 128 KiB. This leaves space for the text around the value. */
 const ARGUMENT_BYTES_MAX = 120 * 1024;
 
@@ -61,7 +66,8 @@ const RESUME_NOTE =
 
 /**
  * Builds the prompt, ordered from text shared by all tasks to text that changes with each attempt. It never starts with a dash,
- * because it may be passed as a positional argument.
+ * because it may be passed as a positional argument. `continues` means that the workspace has the edits of an interrupted
+ * attempt. `dependencies` has the results of the tasks that this task depends on.
  */
 export function promptText(task: work.TaskSpec, failure: string, continues = false, dependencies?: work.Dependencies): string {
   const parts = [SHARED_INSTRUCTIONS, `Task ${task.id}: ${taskText(task)}`, ...directoryText(task)];
@@ -96,6 +102,7 @@ export function commandVariables(values: CommandValues): Record<string, string> 
 export function expandCommand(argv: readonly string[], values: CommandValues): string[] {
   if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined)
     return argv.map((argument) => fillPlaceholders(argument, values));
+  // The values that a program could mistake for an option.
   const dashed = new Set((['task', 'files', 'prompt'] as const).filter((name) => values[name].startsWith('-')));
   return ['sh', '-c', shellLine(argv[2], dashed), ...argv.slice(3).map((argument) => fillPlaceholders(argument, values))];
 }

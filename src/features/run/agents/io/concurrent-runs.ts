@@ -50,7 +50,10 @@ export class ConcurrentRuns {
   }
 }
 
-/** Returns none if the directory is gone, for example after a temp file cleanup. This run then counts only itself. */
+/**
+ * Lists the paths in the directory. The list is empty if the directory is gone, for example after a temp file cleanup. This run
+ * then counts only itself.
+ */
 function entries(directory: string): string[] {
   try {
     return readdirSync(directory).map((name) => join(directory, name));
@@ -59,6 +62,10 @@ function entries(directory: string): string[] {
   }
 }
 
+/**
+ * Whether a registration file's process is still running. The file is named after the pid and holds the process's start time,
+ * which guards against a reused pid. The file of a dead process is removed.
+ */
 function isLive(path: string): boolean {
   try {
     if (readProcessIdentity(Number.parseInt(basename(path), 10))?.started === readFileSync(path, 'utf8')) return true;

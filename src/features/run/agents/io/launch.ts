@@ -1,4 +1,10 @@
-/** Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions. */
+/**
+ * Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions.
+ *
+ * `agent.kind` says what is started. A `preset` is an agent CLI, such as Claude Code, for which Skein has a built-in
+ * configuration. A `model` agent is Skein's own program that calls a model API. An `acp` agent speaks the Agent Client Protocol.
+ * Any other agent is the user's own command. "Session" here means the agent's conversation, which a later attempt can resume.
+ */
 import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -27,7 +33,8 @@ import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts'
 import { resolveStatePath, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 
-// What a critical task bids for priority at `skein models serve`: a quarter of a client's usual credits.
+// The credits that a critical task bids to skip the queue of Skein's model proxy, `skein models serve`. This is a quarter of what
+// a client usually has.
 const CRITICAL_BID = '25';
 
 export interface Launch {
@@ -42,13 +49,13 @@ export interface Launch {
   readonly logins: readonly string[];
   /** Read-only folders whose login files the agent may still refresh. */
   readonly loginFolders: readonly LoginFolder[];
-  /** Where the program records its tokens while it runs. */
+  /** Where to find the session log in which the program records its token usage while it runs, or null if it writes none. */
   readonly journal: { readonly folder: string; readonly pattern: string } | null;
 }
 
 /**
- * Writes the task file into `scratch` and creates the agent's state folders. Returns a function that builds the `Launch` for a
- * new or a resumed session.
+ * Writes the task file, a JSON description of the task, into `scratch`. Creates the folders in which the agent program keeps its
+ * own state, such as logins and sessions. Returns a function that builds the `Launch` for a new or a resumed session.
  */
 export async function prepareLaunch(
   payload: work.AgentPayload,
@@ -91,7 +98,8 @@ export async function prepareLaunch(
   const settings = agent.network ? settingNames(preset, process.env) : [];
   const baseEnv = await dependencies.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
   const state = await prepareState(preset, baseEnv, payload);
-  // Claude Code refuses to start with additional MCP servers if an administrator manages its server list.
+  // The memory tools are offered through an MCP server. Claude Code refuses to start with additional MCP servers if an
+  // administrator manages its server list, so the MCP configuration is left out in that case.
   const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
   const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
   const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
@@ -100,6 +108,7 @@ export async function prepareLaunch(
     ...(agent.kind === 'model' ? installationPaths() : agent.kind === 'acp' ? acpReadablePaths(agent.argv) : []),
     ...(preset?.readable ?? []).map((path) => resolveStatePath({ paths: [path] }, baseEnv)),
   ];
+  // Gemini CLI gets the memory server as an extension: a file in its state folder that only this sandbox sees.
   const server = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
   const extension =
     server === undefined || preset?.mcpExtension === undefined
@@ -120,6 +129,7 @@ export async function prepareLaunch(
     home: baseEnv.HOME ?? homedir(),
   };
   const briefing = (await dependencies.briefing?.(payload)) ?? { prefix: '', delta: '' };
+  // No preset says where this program keeps its login, so look for login files that it may need to refresh.
   const isUnknown = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
   const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
   const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
@@ -130,7 +140,8 @@ export async function prepareLaunch(
       return { ...common, argv: modelAgentCommand(agent.argv), ...modelInput(payload, fullValues.prompt, briefing, env) };
     if (agent.kind === 'acp')
       return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
-    // A shell command reads the values from environment variables. A preset gets them as arguments instead.
+    // The user's own command also gets the placeholder values as environment variables. A preset, below, gets them only as
+    // arguments.
     if (agent.kind !== 'preset' || preset === undefined) {
       const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...commandVariables(values) } };
@@ -150,6 +161,7 @@ export async function prepareLaunch(
       ...common,
       argv: expandCommand(command.argv, { ...values, session }),
       env: { ...command.env, ...env },
+      // If no argument has a placeholder for the prompt, the program reads the prompt from stdin.
       ...(message.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
       ...(preset.newSession === undefined ? {} : { session }),
       stopSignal: preset.stopSignal,
@@ -158,6 +170,10 @@ export async function prepareLaunch(
   };
 }
 
+/**
+ * Returns the values of the placeholders in an agent's command, such as `{prompt}`. The budget is converted from micro-USD to
+ * dollars.
+ */
 function commandValues(
   payload: work.AgentPayload,
   dependencies: AgentActivityDependencies,
@@ -195,7 +211,10 @@ function spillLongValues(values: CommandValues): CommandValues {
   return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
 }
 
-/** Adds the resume arguments to a spec built in code. They go before the prompt, which may be a positional argument. */
+/**
+ * Returns the command of a custom agent with its `resume` arguments added. They go before the prompt, which may be a positional
+ * argument.
+ */
 function withResume({ argv, resume }: work.AgentSpec): string[] {
   const at = argv.findIndex((argument) => argument.includes('{prompt}') || argument.includes('{task}'));
   return argv.toSpliced(at < 0 ? argv.length : at, 0, ...resume);
@@ -210,8 +229,8 @@ function isFileIn(workspace: string, claim: string): boolean {
 }
 
 /**
- * Builds the stdin and environment of a model agent. The API key is moved to stdin, because every child process could read it
- * from the environment.
+ * Builds the stdin and environment of a model agent. `prefix` and `delta` are the repository context before and after the task.
+ * The API key is moved to stdin, because every child process could read it from the environment.
  */
 function modelInput(
   { agent, budget, repository, sandbox, task }: work.AgentPayload,
@@ -224,7 +243,7 @@ function modelInput(
   // Node ignores the proxy variables unless `NODE_USE_ENV_PROXY` is set. A proxy cannot reach a model server on this machine.
   const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
   const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
-  // A check executes code that the model wrote, so the `check` tool is offered only in the full sandbox.
+  // A check executes code that the model wrote, so the model gets its tool for running checks only in the full sandbox.
   const offersCheck = sandbox === 'full';
   const checks = offersCheck ? task.checks : [];
   const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;

@@ -1,7 +1,7 @@
 /**
  * The Agent Client Protocol (ACP) client program. It runs in the attempt's workspace and sandbox, starts the agent command given
- * in its arguments, reads its job from stdin and prints `acp-jsonl` lines. It exits with 0 if the agent ended its turn normally,
- * else 1.
+ * in its arguments, and reads its job (the prompt and settings) from stdin. It prints one JSON line (`AcpLine`) for each event.
+ * It exits with 0 if the agent ended its turn normally, and otherwise with 1.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';

@@ -1,6 +1,7 @@
 /**
  * Answers the permission requests of an Agent Client Protocol (ACP) agent on the user's behalf. The agent may edit files inside
- * the workspace. Shell commands and other tools with unknown effects are allowed only in the full sandbox, which confines them.
+ * the workspace. Shell commands and other tools with unknown effects are allowed only if the agent runs in Skein's full sandbox
+ * (`isSandboxed`), which confines them.
  */
 import { lstatSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';

@@ -1,6 +1,7 @@
 /**
  * Runs one attempt as an Agent Client Protocol (ACP) client: initializes the connection, opens or loads a session, authenticates
- * if the agent requires it, and sends the prompt.
+ * if the agent requires it, and sends the prompt. "Session" here means the agent's conversation, which a later attempt can
+ * continue.
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import * as acp from '@agentclientprotocol/sdk';
@@ -12,7 +13,9 @@ import { type AcpLine, UpdatePrinter } from './updates.ts';
 export type SessionOutcome = Omit<Extract<AcpLine, { type: 'end' }>, 'type'>;
 
 export interface SessionEnvironment {
+  /** The directories that the agent may use, and whether it runs in the full sandbox. */
   readonly confines: PermissionScope;
+  /** The quirks of this agent program, if Skein knows it. */
   readonly known: KnownAgent | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly print: (line: AcpLine) => void;
@@ -83,14 +86,15 @@ export class AcpSession {
   cancel(): void {
     this.#isCancelled = true;
     this.#printer.end();
-    // The agent has already exited.
+    // Errors are ignored, because they mean that the agent has already exited.
     if (this.#id !== null) this.#agent.notify('session/cancel', { sessionId: this.#id }).catch(() => {});
   }
 
   /** Returns the agent's response, or an error message if the agent cannot be used. */
   async #initialize(): Promise<acp.InitializeResponse | string> {
     const limitMs = Math.min(INITIALIZE_MS, this.#job.timeoutMs / 2);
-    // The agent shares this file system and sandbox, so it uses its own tools for files and commands.
+    // Declare no client capabilities. The agent shares this file system and sandbox, so it uses its own tools for files and
+    // commands.
     const request = this.#agent.request('initialize', { protocolVersion: acp.PROTOCOL_VERSION, clientCapabilities: {} });
     const response = await Promise.race([request, wait(limitMs, null, { ref: false })]);
     if (response === null)
@@ -99,12 +103,17 @@ export class AcpSession {
     return `the agent speaks ACP version ${response.protocolVersion}, and Skein speaks version ${acp.PROTOCOL_VERSION}`;
   }
 
+  /**
+   * Loads the earlier attempt's session if possible, and otherwise starts a new session. Returns the modes that the session
+   * offers.
+   */
   async #open({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
     const { env, confines } = this.#environment;
     // Offer the memory MCP server only in the full sandbox. Elsewhere, requests to use its tools would be denied.
     const command = confines.isSandboxed ? env['SKEIN_MCP_COMMAND'] : undefined;
     const mcpServers = command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
     const sessionParams = { cwd: confines.workspace, mcpServers };
+    // The earlier attempt reported its session as `id@cost`; see `#printSession`.
     const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
     const resumes = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
     const method = agentCapabilities?.loadSession === true ? 'session/load' : resumes ? 'session/resume' : null;
@@ -145,6 +154,7 @@ export class AcpSession {
     });
   }
 
+  /** Inside Skein's sandbox, switches off the agent's own sandbox, which cannot start there. */
   async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
     const modeId = this.#environment.confines.isSandboxed ? this.#environment.known?.sandboxedMode : undefined;
     if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true)
@@ -166,6 +176,7 @@ export class AcpSession {
   }
 
   #update(update: acp.SessionUpdate): void {
+    // Updates before the prompt replay the history of a loaded session, so they are only counted.
     if (!this.#isPrompted) return void (this.#replayed += 1);
     if (update.sessionUpdate !== 'usage_update') return this.#printer.update(update);
     if (update.cost?.currency.toUpperCase() !== 'USD') return;

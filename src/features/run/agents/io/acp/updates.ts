@@ -1,6 +1,7 @@
 /**
- * Converts the streamed updates of an Agent Client Protocol (ACP) session into `acp-jsonl` lines. Text chunks are joined into
- * whole messages, and each tool call is printed once, followed by its result.
+ * Converts the streamed updates of an Agent Client Protocol (ACP) session into the JSON lines (`AcpLine`) that Skein's ACP client
+ * prints for the run to read. Text chunks are joined into whole messages, and each tool call is printed once, followed by its
+ * result.
  */
 import type { SessionUpdate, ToolCallUpdate } from '@agentclientprotocol/sdk';
 import type { work } from '../../../../../core/contracts/index.ts';
@@ -103,7 +104,8 @@ export class UpdatePrinter {
     call.isPrinted = true;
     this.flush();
     const { title, rawInput, content } = call.fields;
-    // If a call has no arguments, use its diff. Otherwise two different edits of one file would look like a loop.
+    // If a call has no arguments, print its diff instead. The run stops an agent that repeats the same call, and two different
+    // edits of one file would otherwise look identical.
     const diffs = (content ?? []).flatMap((part) => (part.type === 'diff' ? [part.newText] : []));
     const input = { description: title, ...(hasFields(rawInput) ? rawInput : diffs.length > 0 ? { newText: diffs } : {}) };
     this.#print({ type: 'tool', tool: toolName(call.fields), input: JSON.stringify(input) });
