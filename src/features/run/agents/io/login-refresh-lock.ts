@@ -28,12 +28,14 @@ const LOCK_MS_MAX = 60_000; // a program refreshes within seconds of its start
 const STALE_MS = 10_000; // the holder updates the directory's mtime on every poll
 const STOP_DELAY_MS_MAX = 5_000;
 
-/** Expired tokens that an agent ran without refreshing. This process takes no further locks for them. */
+/**
+ * Expired tokens that an agent did not refresh although it held the lock. This process takes no further locks for these tokens.
+ */
 const unusedTokens = new Set<string>();
 
 /**
- * Acquires the lock, waiting while another agent has it. Returns null if no login in `files` needs a refresh (any more), or if
- * `signal` is aborted.
+ * Acquires the lock, waiting while another agent has it. `files` are the agent's login files. Returns null if no login in them
+ * needs a refresh, possibly because the other agent has just refreshed it, or if `signal` is aborted.
  */
 export async function acquireRefreshLock(
   files: readonly string[],
@@ -63,6 +65,10 @@ export function deferAbortUntilRefreshed(signal: AbortSignal, lock: RefreshLock 
   return delayed.signal;
 }
 
+/**
+ * Holds the lock until one of the expired tokens has been replaced, `end` is called, or `LOCK_MS_MAX` has passed. `due` returns
+ * the tokens that currently need a refresh.
+ */
 function holdLock(lock: string, due: () => string[]): RefreshLock {
   const tokens = due();
   const began = performance.now();
@@ -84,7 +90,7 @@ function holdLock(lock: string, due: () => string[]): RefreshLock {
     try {
       utimesSync(lock, new Date(), new Date());
     } catch {
-      // The cache was cleared.
+      // The lock directory is gone, because someone cleared the cache directory.
     }
   }, POLL_MS);
   return { path: lock, over, end };

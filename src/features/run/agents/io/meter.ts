@@ -1,8 +1,13 @@
 /**
  * Tracks the resource usage of a run's agents against their limits while they are running. Tokens come from the agents' streamed
- * reports and are added to the totals of earlier sessions. Memory, processes and files are enforced by the process supervisor,
- * through the accounts defined here. The run actor totals the cost when an attempt ends. The meter never starts or stops a
- * process.
+ * reports and are added to the totals of earlier sessions. The run actor totals the cost when an attempt ends. The meter never
+ * starts or stops a process.
+ *
+ * Limits on RAM, processes and files are enforced by the process supervisor. The meter gives it "accounts" for that: each names
+ * an attempt, an agent or the run, with the limits (`allowance`) that its processes share.
+ *
+ * In `work.Limits`, `each` applies to one attempt, `agents` to all attempts of one agent, and `all` to the whole run. A
+ * `work.Over` describes an exceeded limit.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Account } from '../../../../runtime/embedded/exec.ts';
@@ -11,7 +16,10 @@ import type { Usage } from './usage.ts';
 /** The meter's handle for one running attempt. */
 export interface MeteredAttempt {
   readonly accounts: readonly Account[];
-  /** The agent's remaining wall time in this session and the violation to report when it expires, or null if it has no limit. */
+  /**
+   * The agent's remaining wall time in this session, and the exceeded limit to report when that time is up. Null if the agent has
+   * no time limit.
+   */
   readonly time: { readonly leftMs: number; readonly over: work.Over } | null;
   /** Records the attempt's cumulative usage. Returns the limit that is now exceeded, or null. */
   at(usage: Pick<Usage, 'cost' | 'tokens'>): work.Over | null;
@@ -49,7 +57,9 @@ export class Meter {
     return { scope: 'run', who: this.#run, allowance: this.#limits.all ?? {} };
   }
 
-  /** Starts metering an attempt. `budget` is the amount reserved for it in micro-units, or null for no cap. */
+  /**
+   * Starts metering an attempt. `budget` is the money reserved for it, in millionths of the currency unit, or null for no cap.
+   */
   begin(task: string, agent: string, budget: number | null = null): MeteredAttempt {
     const each = this.#limits.each ?? {};
     const isShare = budget !== null && budget < (each.cost ?? Infinity);
@@ -86,7 +96,10 @@ export class Meter {
   }
 }
 
-/** Marks a violation as exceeding the attempt's reserved share of a budget, rather than the configured per-attempt limit. */
+/**
+ * If `share` is true, marks the exceeded limit as the attempt's reserved share of a budget, rather than the configured
+ * per-attempt limit.
+ */
 function withShare(found: work.Over | null, share: boolean): work.Over | null {
   return found === null || !share ? found : { ...found, share };
 }

@@ -33,8 +33,9 @@ const HEADING =
 const entry = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
 /**
- * Fetches the matching memories and opens the socket. `ask` sends a request to the run's process. Returns `NO_MEMORY` if that
- * process refuses the `match` request, as it does when memory is disabled.
+ * Fetches the memories that match the task, and opens the socket. `ask` sends a request to the run's process. The script and
+ * configuration that start the MCP server for the memory tools are written to `scratch`. Returns `NO_MEMORY` if the run's process
+ * refuses the `match` request, as it does when memory is disabled.
  */
 export async function openMemoryAccess(
   ask: (request: ControlRequest) => Promise<ControlAnswer>,
@@ -75,7 +76,10 @@ export function memoriesText(memories: readonly MemoryNote[]): string {
   return lines.length === 0 ? '' : [HEADING, ...lines].join('\n');
 }
 
-/** Returns a note for the run's plan if an agent could use the memory tools but the MCP server package is not installed. */
+/**
+ * Returns a note for the plan that is shown before a run, if an agent could use the memory tools but the MCP server package is
+ * not installed.
+ */
 export function mcpNotes(agents: readonly work.AgentSpec[]): string[] {
   const usesMcp = (agent: work.AgentSpec): boolean =>
     agent.kind === 'acp' ||

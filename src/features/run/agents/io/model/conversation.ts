@@ -24,7 +24,7 @@ export interface ConversationLimits {
   readonly idleMs: number;
   /** When the attempt must end, on the clock of the injected `now`. */
   readonly deadline: number;
-  /** Whether superseded, failed and unused results are dropped. */
+  /** Whether to drop tool results that have become obsolete from the conversation; see pruning.ts. */
   readonly prunes?: boolean;
   /** The model's context window in tokens. */
   readonly window?: number;
@@ -40,13 +40,17 @@ export type ModelAgentEvent =
   | ({ readonly type: 'end' } & ConversationOutcome & EndDetails);
 
 /**
- * `status` is set if the endpoint rejected the request. Every other failure sets `isOwn`, because its text may quote the model.
+ * Details of a failure. `status` is the HTTP status if the endpoint rejected the request. Every other failure sets `isOwn`, which
+ * marks the message as this program's own. Such a message may quote the model, so it must not be classified as a provider's
+ * error.
  */
 type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
 
 export interface ConversationIo {
+  /** Sends one request to the model. */
   readonly ask: AskModel;
   readonly tools: Readonly<Record<string, Tool>>;
+  /** Prints an event. */
   readonly say: (event: ModelAgentEvent) => void;
   readonly now: () => number;
   readonly wait: (ms: number) => Promise<void>;
@@ -76,8 +80,8 @@ const INSTRUCTIONS =
   'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
 
 /**
- * Runs the loop for one attempt. `prefix` follows the instructions and is the same for all tasks of a run, so the server can
- * cache it.
+ * Runs the loop for one attempt. `prefix` is repository context, such as a map of its files. It follows the instructions and is
+ * the same for all tasks of a run, so the server can cache it. A "step" is one response of the model with its tool calls.
  */
 export async function runConversation(
   prompt: string,
@@ -94,11 +98,12 @@ export async function runConversation(
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
+  // The size limit for `messages` in characters: the context window, less the instructions.
   let charsMax =
     limits.window === undefined ? undefined : Math.max(limits.window, limits.window * CHARS_PER_TOKEN - instructions.length);
   /**
-   * Shortens a rejected request. Drops old tool results first, then `prefix` (the repository map), then the latest results.
-   * Returns false if nothing is left to drop.
+   * Shortens a request that the endpoint rejected as too long. Drops old tool results first, then `prefix`, then the latest
+   * results. Returns false if nothing is left to drop.
    */
   const shorten = (): boolean => {
     const rejectedChars = historyChars(messages);
@@ -212,6 +217,8 @@ async function runToolCalls(
     const refusal = known === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
     // oxlint-disable-next-line no-await-in-loop -- a later call may build on an earlier one
     const result = refusal === null ? await known!.run(input) : { ok: false, text: refusal };
+    // A call is invalid if it names no tool, the SDK could not parse it (`wrong`), or the tool rejected its arguments. The tool's
+    // message then starts with "these arguments".
     if (refusal !== null || result.text.startsWith('these arguments')) problems.push(`${tool}: ${result.text}`.slice(0, 500));
     io.say({ type: 'tool', tool, input: shown, ok: result.ok });
     if (answered.has(id)) continue;

@@ -22,14 +22,16 @@ export interface TokenPrice {
 export type CacheStyle = 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
 
 export interface ContextSettings {
-  /** Size of the repository map in characters. 0 disables the map. */
+  /** Size in characters of the repository map, the list of files and their main symbols in the prompt. 0 disables the map. */
   readonly map: number;
   /**
    * If true, all tasks share one map of the run's base commit, placed before the task. If false, each attempt gets an up-to-date
    * map after the task.
    */
   readonly share: boolean;
+  /** Whether obsolete tool results are dropped from the conversation. */
   readonly prune: boolean;
+  /** Which provider's fields for prompt caching to send. */
   readonly cache: CacheStyle;
   /** The model's context window in tokens. */
   readonly window: number;
@@ -68,7 +70,7 @@ const SDK = { name: 'ai', major: 7 } as const;
 const DEFAULT_STEPS_MAX = 60; // published agents finish well-specified tasks on one or two files within 40 responses
 const DEFAULT_TOKENS_MAX = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
-// By default the repository map is no larger than one tool result.
+// The default size of the repository map is no larger than the size limit of one tool result.
 const DEFAULT_CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
 
 /** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */
@@ -78,6 +80,7 @@ const KEY_VARIABLES: Readonly<Record<string, string>> = {
   gateway: 'AI_GATEWAY_API_KEY',
 };
 
+/** On failure, `what` is the error message and `next` suggests a fix. */
 export type ModelResolution =
   | { readonly ok: true; readonly model: Model }
   | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
@@ -158,7 +161,8 @@ export function resolveContextSettings({ context = {} }: Pick<Model, 'context'>)
     cache = DEFAULT_CONTEXT.cache,
     window = DEFAULT_CONTEXT.window,
   } = context;
-  // At about four characters per token, this caps the default map at a quarter of the window.
+  // `map` is in characters and `window` in tokens. At about four characters per token, this caps the default map at a quarter of
+  // the window.
   return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, window), share, prune, cache, window };
 }
 

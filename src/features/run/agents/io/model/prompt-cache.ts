@@ -15,6 +15,7 @@ export interface Prompt {
   readonly providerOptions?: ProviderOptions;
 }
 
+/** The provider whose caching fields are sent. `gateway` is the AI SDK's gateway provider. */
 export type CacheHints = Exclude<CacheStyle, 'auto'> | 'gateway';
 
 const EPHEMERAL = { type: 'ephemeral' } as const;
@@ -46,7 +47,8 @@ export function withCacheOptions(hints: CacheHints, model: Model, instructions: 
     };
   }
   if (hints !== 'anthropic') return { instructions, messages };
-  // Set one cache breakpoint after the prefix that all tasks share, and one after the latest message.
+  // A breakpoint tells the provider to cache the prompt up to that point. Set one after the instructions, which all tasks share,
+  // and one after the latest message.
   const marked = { anthropic: { cacheControl: EPHEMERAL } };
   return { instructions: system(marked), messages: [...messages.slice(0, -1), { ...messages.at(-1)!, providerOptions: marked }] };
 }
@@ -72,13 +74,17 @@ export function withCacheFields(hints: CacheHints, body: Record<string, unknown>
 }
 
 /**
- * Requests with the same key are routed to the same machine, so the key is derived from the shared prefix rather than the task.
+ * Returns OpenAI's prompt cache key. OpenAI routes requests with the same key to the same machine, so the key is derived from the
+ * shared prefix rather than the task.
  */
 function cacheKey(prefix: string): string {
   return `skein-${createHash('sha256').update(prefix).digest('hex').slice(0, 32)}`;
 }
 
-/** From GPT-5.6 on, the automatic breakpoint is at the last message, so the end of a shared prefix must be marked. */
+/**
+ * Whether an OpenAI model takes explicit cache breakpoints. From GPT-5.6 on, the automatic breakpoint is at the last message, so
+ * the end of a shared prefix must be marked.
+ */
 function hasBreakpoints(name: string): boolean {
   const [, major = '0', minor = '0'] = /^gpt-(\d)(?!\d)(?:\.(\d+))?/.exec(name) ?? [];
   return Number(major) > 5 || (major === '5' && Number(minor) >= 6);

@@ -65,6 +65,7 @@ export interface ModelRequest {
 
 export type AskModel = (request: ModelRequest) => Promise<ModelResponse>;
 
+/** Options for a connection that serves a whole attempt, as opposed to a single question. */
 export interface AttemptOptions {
   /** Sent only to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -81,8 +82,8 @@ const RESPONSE_CHARS_MAX = 2_000_000; // per response, including tool arguments;
 const DETAIL_MAX = 500;
 
 /**
- * Returns a function that sends requests to `model`. Packages not installed beside Skein are resolved from `project`. Prompt
- * caching is requested only if `attempt` is given.
+ * Returns a function that sends requests to `model`. Packages not installed beside Skein are resolved from the directory
+ * `project`. Prompt caching is requested only if the options in `attempt` are given.
  */
 export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<AskModel> {
   let hints: CacheHints = attempt === undefined ? 'none' : selectCacheHints(model);
@@ -110,6 +111,7 @@ export async function connectModel(model: Model, key: string, project: string, a
   return async (request) => {
     const answer = await askOnce(request);
     if (answer.ok || hints === 'none' || (answer.status !== 400 && answer.status !== 422)) return answer;
+    // The endpoint may have rejected the caching fields. Repeat the request without them, and omit them from now on.
     hints = 'none';
     const plain = await askOnce(request);
     if (plain.ok) attempt?.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);

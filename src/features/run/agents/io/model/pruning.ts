@@ -1,7 +1,7 @@
 /**
  * Shrinks a model agent's conversation by dropping text that the model no longer needs. Each dropped text is replaced by a note
  * with the reason, so every tool call still has a result. Servers cache a prompt only up to the first changed byte, so text is
- * dropped rarely and in large batches. Does no I/O.
+ * dropped rarely and in large batches. A "step" is one response of the model with its tool calls. Does no I/O.
  */
 import { posix } from 'node:path';
 import type { ModelMessage } from './provider.ts';
@@ -29,8 +29,8 @@ const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window o
 
 /**
  * Drops obsolete text, starting at the earliest position after which at least half of the conversation is obsolete. The server
- * then never has to reprocess more than each later request saves. Modifies `messages` in place. Returns null if nothing was
- * dropped.
+ * must process everything after that position again, once. The rule ensures that this costs no more than the dropped text would
+ * cost in each later request. Modifies `messages` in place. Returns null if nothing was dropped.
  */
 export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange[], step: number): Pruned | null {
   const reasons = obsoleteMessages(messages, exchanges, step);
@@ -100,6 +100,10 @@ function obsoleteMessages(
   return reasons;
 }
 
+/**
+ * Whether a later call makes an earlier result obsolete. A run of the `check` tool replaces an earlier one, and so does an
+ * identical call. A `read` is replaced when its file is written or removed, or when the same lines are read again.
+ */
 function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   if (later.tool === 'check') return earlier.tool === 'check';
   if (!later.ok) return false;
@@ -122,8 +126,8 @@ function lineRange({ input }: ToolExchange): { readonly from: number; readonly t
 }
 
 /**
- * Replaces a message's long texts with a note. Returns the same object if there are none. Parts with provider options are kept,
- * because they may be signed or stored under an id.
+ * Replaces a message's long texts with a note. Returns the same object if there are none. The model's text and reasoning are kept
+ * if they have `providerOptions`, because the provider may have signed them or stored them under an id.
  */
 function withoutText(message: ModelMessage, why: string): ModelMessage {
   const note = `[dropped: ${why}]`;
