@@ -71,8 +71,8 @@ export class MeshPrograms {
   constructor(options: ProgramsOptions) {
     this.#options = options;
     const spending = (this.#spending = new Spending(Object.values(options.programs), options.limits));
-    // Starts a process through the supervisor. Unless it is internal (`plumbing`), its resource use counts against the mesh's
-    // limits.
+    // Starts a process through the supervisor. Its resource use counts against the mesh's limits, unless it is one of Skein's own
+    // git commands (`plumbing`).
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), spending.meter.account];
       const result = await (

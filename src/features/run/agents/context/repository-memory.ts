@@ -9,7 +9,7 @@ import type { MemoryAccess } from '../../../memory/remote.ts';
 import { listMemories } from '../../../memory/list-memories.ts';
 import type { AgentMemory } from '../../types.ts';
 
-/** The idle timeout for the connection to the memory store. */
+/** If this process opened the memory store, it closes the store after this long without a call. */
 const IDLE_MS = 1000;
 
 export function repositoryMemory(home: string): AgentMemory & { close(): Promise<void> } {

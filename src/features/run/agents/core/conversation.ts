@@ -89,7 +89,7 @@ export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
 
 /**
  * Whether the task should wait for a reply: its last attempt made no new edits, and the agent's final message (`said`) asks a
- * question or answers a person. `taken` is the diff collected from the agent's workspace. A task that the user did not write
+ * question or answers a person. `taken` is the diff collected from the agent's workspace. A task that no person requested
  * (`given` is false) never waits.
  */
 export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {

@@ -1,6 +1,9 @@
 /**
  * Runs an agent's process and monitors its output as it arrives. Usage is metered and reported, and the process is stopped if it
  * exceeds a limit or gets stuck in a loop.
+ *
+ * Usage is parsed from stdout, whose format `agent.usage` names. Some agent programs also write their token counts to a session
+ * log file, which the code calls a `journal`. That file is polled too.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -16,20 +19,27 @@ import { UsageReports } from './usage-reports.ts';
 import { journalReader, usageReader, type Usage } from './usage.ts';
 
 export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
+/** How much of the process's output is kept in its result. */
 export const KEEP_BYTES: number = 1024 * 1024;
-// Token bucket for loop detection: the burst size in lines (about 3 ms of work) and the refill rate, which no real agent reaches.
-// Lines beyond it skip detection, so heavy output cannot stall the host. The output limit ends such a process.
+// Rate limit for loop detection: the burst size in lines (about 3 ms of work) and the refill rate, which no real agent reaches.
+// Lines beyond this rate are not examined, so heavy output cannot stall the host. `OUTPUT_BYTES_MAX` ends such a process.
 const LOOP_CHECK_BURST = 512;
 const LOOP_CHECKS_PER_MS = 2;
-const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; shorter than another model step
+const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; too short for another request to the model
 
 export interface AgentProcessOutcome {
   readonly result: ExecResult;
   readonly usage: Usage;
   readonly looped: boolean;
+  /** The limit that the process exceeded, or null. */
   readonly over: work.Over | null;
 }
 
+/**
+ * Runs the agent while protecting its login, whose refresh token can be used only once. If the login has expired,
+ * `acquireRefreshLock` lets one agent refresh it while the others wait. `followLogins` gives the sandbox writable overlays of the
+ * login folders, and copies refreshed tokens back to the user's files.
+ */
 export async function runMonitored(
   launch: Launch,
   payload: work.AgentPayload,
@@ -61,8 +71,8 @@ async function monitor(
   const usage = (): Usage => {
     const printed = reader.usage();
     if (journalTokens === null) return printed;
-    // Prefer the session log's count, because Codex prints the total of its whole session. Gemini prints this attempt's total,
-    // including routing calls that its log omits, so take the larger value there.
+    // Prefer the session log's count, because what Codex prints includes earlier attempts of a resumed session. Gemini prints
+    // this attempt's total, including model-routing calls that its log omits, so take the larger value there.
     return {
       ...printed,
       tokens: payload.agent.usage === 'gemini-json' ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
@@ -78,16 +88,19 @@ async function monitor(
   let since = performance.now();
   let tokensAtLimit = Infinity; // the token count at which a limit was first exceeded
   const reports = new UsageReports(async (used) => dependencies.onUsage?.(payload, used));
+  // Reports the usage so far, and stops the agent if it is over a limit.
   const meter = (): void => {
     if (payload.agent.usage === 'none') return;
     const used = usage();
+    // The agent is getting answers from its model, so other agents need not wait for a login refresh.
     if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
     const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
     reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
     if (metered === undefined) return;
     over ??= metered.at(used);
     if (over === null) return;
-    // Allow a grace period for the final output, but stop the agent at once if it uses more tokens without finishing.
+    // Allow a grace period for the final output. Stop the agent at once if it uses more tokens without reporting that it has
+    // finished (`saidDone`).
     stopping ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
     if ((used.tokens ?? 0) > tokensAtLimit && !used.saidDone) stop.abort();
     tokensAtLimit = Math.min(tokensAtLimit, used.tokens ?? 0);

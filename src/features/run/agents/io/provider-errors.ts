@@ -12,7 +12,10 @@ export interface AgentError {
   /** Set if the program classified the error itself. */
   readonly kind?: work.ProviderRefusal['kind'] | null;
   readonly retryAfterMs?: number | null;
-  /** True for an error of the program itself, such as a limit on steps, which may quote the model. */
+  /**
+   * True for an error of the program itself, such as a limit on steps. Its text may quote the model, so it is never classified as
+   * a refusal.
+   */
   readonly isOwn?: boolean;
 }
 
@@ -20,7 +23,8 @@ const MESSAGE_MAX = 400;
 const SHORT_WAIT_MS_MAX = 15 * 60_000; // a longer wait is treated as an exhausted quota, whatever the provider calls it
 
 /**
- * These two errors can also arrive with status 400. The text of other 400 responses is ignored, because it may quote the request.
+ * `BAD_KEY` and `NO_CREDIT` are matched whatever the status, because these errors can arrive with status 400. Any other text of a
+ * 400 response is ignored, because it may quote the request.
  */
 const BAD_KEY = /API key (?:not valid|expired)|API_KEY_INVALID|incorrect API key/i;
 const NO_CREDIT =
@@ -30,7 +34,7 @@ const LOGIN =
   /invalid (?:x-)?api.?key|API key is missing|not logged in|(?:log|sign) ?in again|unauthori[sz]ed|unauthenticated|authentication (?:failed|required|error)|token (?:has |is |was )?(?:expired|invalid|revoked)|invalid_grant|missing environment variable|could not load .{0,30}credentials/i;
 const LONG_QUOTA =
   /insufficient[_ ](?:quota|credits?|funds|balance)|(?<!not your )usage[_ ]limit|hit your .{0,30}limit|(?:daily|weekly|monthly) (?:quota|limit)|per.?day|spend(?:ing)? (?:limit|cap)|out of (?:credits|extra usage)/i;
-/** Google also uses this wording for per-minute limits, but then includes a retry delay. */
+/** Wording for an exhausted quota. Google also uses it for per-minute limits, but then includes a retry delay. */
 const QUOTA = /exceeded your current quota|quota exceeded|exhausted your (?:capacity|quota)/i;
 const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high demand|resource.{1,10}exhausted/i;
 

@@ -1,6 +1,9 @@
 /**
  * Replaces the placeholders in a user's shell command with quoted expansions of environment variables, so a shell never parses
  * the values as code. If an argument is itself a script (`bash -c '...'`, `eval ...`), the inner shell performs the expansion.
+ *
+ * The command line is split into "atoms", which are single characters or whole placeholders. `parse` groups the atoms into words
+ * and commands and notes how each atom is quoted. `rewrite` then chooses the replacement for each placeholder.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { nearest } from '../../../../core/kernel/options.ts';
@@ -8,13 +11,13 @@ import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
 
 const NAMES = ['task', 'files', 'failure', 'workspace', 'session', 'prompt', 'scratch', 'usd'];
 export const PLACEHOLDER: RegExp = new RegExp(`\\{(${NAMES.join('|')})\\}`, 'g');
-/** Placeholders whose values Skein does not control. */
+/** Placeholders whose values Skein does not control, and which may therefore contain anything. */
 const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'prompt']);
 
 /**
- * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`. `dashed` names the values that start with a dash. If one of them
- * starts an argument and no `--` precedes it, it gets a leading space (`./` for files) so that the program cannot mistake it for
- * an option.
+ * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`. `dashed` names the placeholders whose values start with a dash. If
+ * such a placeholder starts an argument and no `--` precedes it, it gets a leading space (`./` for `{files}`), so that the
+ * program cannot mistake the value for an option.
  */
 export function shellLine(line: string, dashed: ReadonlySet<string> = new Set()): string {
   let rewritten = line;
@@ -87,6 +90,7 @@ const SHELL_STARTER = /(?:^|\/)(?:su|runuser|sg|flock|script|nix-shell|npx)$/;
 const SCRIPT_FLAG = /^(?:-[a-zA-Z]*c[a-zA-Z]*|--command|--run)$/;
 const INTERPRETER = /(?:^|\/)(?:python[\d.]*|node|bun|deno|perl|ruby|php|lua|fish|t?csh|pwsh)$/;
 const CODE_FLAG = /^(?:-[a-zA-Z]{0,3}[ceEp]|--eval|--print|eval|-Command)$/;
+/** Words that may precede a command's real program: wrappers such as `sudo`, their options, keywords and assignments. */
 const WRAPPER = /^(?:exec|command|env|sudo|nice|nohup|time|timeout|if|then|else|do|[!{]|-.*|\d+[smh]?|\w+=.*)$/s;
 
 function splitAtoms(line: string): Atom[] {
@@ -98,6 +102,9 @@ const placeholderName = (atom: Atom): string | null => (atom.text.length > 1 ? a
 const isUntrusted = (atom: Atom): boolean => UNTRUSTED.has(placeholderName(atom) ?? '');
 const wordText = (word: Word): string => word.map(({ text }) => text).join('');
 
+/**
+ * Returns the replacement for each placeholder in a script. `isNested` is true if the script is an argument of an outer command.
+ */
 function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: boolean): Replacement[] {
   const commands = parse(atoms);
   const stdinReader = commands.map(programReadingCode).find((program) => program !== null) ?? null;
@@ -115,9 +122,12 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
         return { atom, text: atom.encode(text), runBy: isUntrusted(atom) ? runBy : null };
       };
       const placeholders = word.filter((atom) => placeholderName(atom) !== null);
-      // `sh -c {task}` and `eval {task}` deliberately run the task text as a command.
+      // A placeholder that is the whole script, as in `sh -c {task}` or `eval {task}`, means that the user wants the task text to
+      // be run. It is expanded like any other argument.
       const isWholeScript = word.length === 1 && !(before.includes('eval') && words.length > 2);
       if (!isWholeScript && isShellScript(before)) {
+        // This word is a script for an inner shell. The outer shell expands the trusted placeholders. The script is parsed again,
+        // with `_` in their place, so that the inner shell expands the untrusted ones.
         const trusted = placeholders.filter((atom) => !isUntrusted(atom));
         const inner = word.map((atom) => ({
           ...atom,
@@ -133,7 +143,10 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
   });
 }
 
-/** Splits into commands and words and removes quotes. A command substitution becomes commands of its own. */
+/**
+ * Splits atoms into commands and words, and removes quotes. A command substitution, `$(...)`, becomes separate commands and
+ * leaves `_` in its word. `outer` is the stack of states to return to at `)`.
+ */
 function parse(atoms: readonly Atom[]): Command[] {
   const commands: Command[] = [];
   const outer: { command: Command; word: Word | null; quote: Quote }[] = [];
@@ -185,6 +198,7 @@ function isShellScript(before: readonly string[]): boolean {
   return options !== null && options.some((word) => SCRIPT_FLAG.test(word));
 }
 
+/** Returns the interpreter that takes the word after `before` as source code, as in `python -c`, or null. */
 function inlineCodeInterpreter(before: readonly string[]): string | null {
   const last = before.at(-1) ?? '';
   const isCode = CODE_FLAG.test(last) || (last === '-r' && before.includes('php'));
@@ -205,7 +219,10 @@ function programReadingCode({ words, isPiped }: Command): string | null {
   return optionsAfter(own, SHELL.test(program) ? SHELL : INTERPRETER) === null ? null : program;
 }
 
-/** Returns the words after the last one that matches `program`, or null unless all of them are options. */
+/**
+ * Finds the last word that matches `program`, and returns the words after it. Returns null if no word matches, or if a later word
+ * is neither an option nor the value of `-o`.
+ */
 function optionsAfter(words: readonly string[], program: RegExp): readonly string[] | null {
   const at = words.findLastIndex((word) => program.test(word));
   const rest = words.slice(at + 1);

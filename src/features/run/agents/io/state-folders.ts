@@ -1,7 +1,10 @@
 /**
- * Prepares an agent program's state folders, such as `~/.claude`, for the full sandbox. They stay writable for logins and
- * sessions. Entries that the program would execute in the user's next session (hooks, MCP servers, plugins, commands) are
- * "preserved": the agent's changes to them are discarded.
+ * Prepares an agent program's state folders, such as `~/.claude`, for the full sandbox. They stay writable, so that the program
+ * can save its login and its conversations (`sessions`). Entries that the program would execute the next time that the user
+ * starts it (hooks, MCP servers, plugins, commands) are "preserved": the agent's changes to them are discarded.
+ *
+ * The folders come from the agent's preset, which is Skein's built-in configuration for a known program, or from `state:` in
+ * skein.yaml.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
@@ -27,7 +30,10 @@ export interface PreparedState {
 const SCRIPT = /\.(?:(?:ba|z)?sh|fish|ps1|py|rb|pl|[cm]?[jt]s|toml|md)$|^(?:bin|scripts)$/;
 const SETTINGS_BYTES_MAX = 256 * 1024;
 
-/** Resolves a state folder to an absolute path: its `$NAME` form if that variable is set, else its default. */
+/**
+ * Resolves a state folder to an absolute path. The first of `paths` may start with a variable, such as `$CODEX_HOME`, and is used
+ * if that variable is set. Otherwise the last of `paths` is used.
+ */
 export function resolveStatePath({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
   const variable = selectingVariable(paths, env);
   const path = variable === undefined ? paths.at(-1)! : paths[0]!.replace(`$${variable}`, () => env[variable]!);
@@ -44,8 +50,8 @@ export function validateStatePath(path: string, env: Env): string | null {
 }
 
 /**
- * Returns the preset state folders that contain a login file and are named in `paths`, whether as the folder itself, as the login
- * file or as the program's `~/.NAME` folder.
+ * Returns the state folders of presets that contain a login file and to which `paths` refer. A path refers to a folder if it
+ * names the folder itself, its login file, or `~/.NAME` for the preset's name.
  */
 export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
   const named = paths
@@ -80,11 +86,13 @@ export async function prepareState(
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
+      // If only some entries are preserved, add the user's scripts to them. `.` preserves the whole folder.
       const isAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
       const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await findUserScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
-        // Some programs keep worktrees in their state folder, so the repository itself may be inside it and need protection.
+        // Some programs keep git worktrees in their state folder, so the user's repository may be inside it. The repository is
+        // then preserved too.
         preserved: [...new Set([...names.map((name) => join(path, name)), ...(contains(repository) ? [repository] : [])])],
         logins: folder.login === undefined ? [] : [join(path, folder.login)],
         env: variable === undefined ? [] : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
@@ -104,7 +112,8 @@ export async function prepareState(
 }
 
 /**
- * Converts the `state:` paths to folders. A preset's folder keeps its preserved entries even when a wrapper script declares it.
+ * Converts the paths under `state:` to folders. If a path contains the state folder of a preset, that folder is returned too, so
+ * that its preserved entries still apply when a wrapper script starts the program.
  */
 function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
   return paths.flatMap((declared) => {
@@ -120,8 +129,8 @@ function selectingVariable(paths: readonly string[], env: Env): string | undefin
 }
 
 /**
- * Lists the entries that the user added and a setting may run: scripts, executables, and anything that the settings files refer
- * to.
+ * Lists the entries of a state folder that the program's settings might run: scripts, executables, and anything that the settings
+ * files refer to.
  */
 async function findUserScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
   const entries = await Promise.all(

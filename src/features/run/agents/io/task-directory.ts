@@ -4,11 +4,16 @@ import { join, posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 
+/**
+ * `directory` is the task's working directory in the repository. `startedIn` is the directory from which the user gave the task,
+ * and is only a hint for the agent.
+ */
 type TaskLocation = { readonly directory?: string; readonly startedIn?: string };
 
 /**
- * Returns the directory where the agent's process starts, relative to the workspace. Model and ACP agents start at the root,
- * because their file access is confined to the start directory. So does a reviewer, which reads a diff of the whole repository.
+ * Returns the directory where the agent's process starts, relative to the workspace. Skein's own model agent and Agent Client
+ * Protocol (`acp`) agents start at the root, because their file access is confined to the start directory. A reviewer starts at
+ * the root too, because it reads a diff of the whole repository.
  */
 export function startDirectory({ agent, role, task }: work.AgentPayload): string {
   const { directory = '' }: TaskLocation & work.TaskSpec = task;
@@ -16,8 +21,8 @@ export function startDirectory({ agent, role, task }: work.AgentPayload): string
 }
 
 /**
- * Returns the absolute start directory, creating it if needed. Throws on a symbolic link, since one that an earlier task landed
- * could lead out of the workspace.
+ * Returns the absolute start directory, creating it if needed. Throws if the path has a symbolic link, because an earlier task
+ * could have landed a link that leads out of the workspace.
  */
 export function enterDirectory(payload: work.AgentPayload): string {
   const directory = startDirectory(payload);

@@ -217,8 +217,7 @@ async function runToolCalls(
     const refusal = known === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
     // oxlint-disable-next-line no-await-in-loop -- a later call may build on an earlier one
     const result = refusal === null ? await known!.run(input) : { ok: false, text: refusal };
-    // A call is invalid if it names no tool, the SDK could not parse it (`wrong`), or the tool rejected its arguments. The tool's
-    // message then starts with "these arguments".
+    // A call is invalid if it names an unknown tool, or if the SDK could not parse it (`wrong` is then the error).
     if (refusal !== null || result.text.startsWith('these arguments')) problems.push(`${tool}: ${result.text}`.slice(0, 500));
     io.say({ type: 'tool', tool, input: shown, ok: result.ok });
     if (answered.has(id)) continue;

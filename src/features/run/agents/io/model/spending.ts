@@ -21,6 +21,7 @@ export class Spending {
   #output = 0;
   #cacheRead = 0;
   #cacheWrite = 0;
+  /** The number of requests whose usage is unknown. A failed request counts if the model may have `begun` to generate. */
   #unreported = 0;
 
   constructor(price: TokenPrice | null) {

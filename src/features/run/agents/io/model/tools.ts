@@ -25,7 +25,7 @@ export interface Tool {
 export interface ToolContext {
   /** The root of the attempt's clone. */
   readonly root: string;
-  /** The task's check commands. Empty if no sandbox would stop them from writing outside the clone. */
+  /** The task's check commands. The caller passes none unless a sandbox stops them from writing outside the clone. */
   readonly checks: readonly string[];
   /** Offers the tool `check` also to a task without checks, so that all tasks of a run have the same tools. */
   readonly offersCheck?: boolean;
@@ -147,6 +147,7 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
   return tools;
 }
 
+/** Creates a tool that validates its arguments, limits the size of its result, and returns errors as results. */
 function tool<T extends TObject>(says: string, input: T, run: (input: Static<T>) => ToolOutput | Promise<ToolOutput>): Tool {
   return {
     says,

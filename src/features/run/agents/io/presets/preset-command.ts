@@ -12,14 +12,17 @@ export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
 }
 
 export interface PresetLaunchContext {
-  /** The last arguments: the preset's `message` or its `longMessage`. */
+  /**
+   * The last arguments, which pass the prompt: the preset's `message`, or its `longMessage` for a prompt that is too long for an
+   * argument.
+   */
   readonly message: readonly string[];
   readonly sandbox: work.RunSpec['sandbox'];
   readonly isResuming: boolean;
   readonly isRepository: boolean;
   /** The remaining budget in USD, or '' for no cap. */
   readonly usd: string;
-  /** Existing files that the task claims by name. */
+  /** The existing files that the task's claims name exactly, without a glob. */
   readonly files: readonly string[];
   readonly env: Readonly<Record<string, string>>;
 }
@@ -33,7 +36,8 @@ export function presetCommand(
   const flags = storedFlags(preset, agent.argv);
   const env: Record<string, string> = {};
   const { budgetFlag, fileFlag } = preset;
-  // The last occurrence of the flag wins, so add it only if the user has not set a lower cap.
+  // Pass the remaining budget, unless the user's flags already set a lower cap. The last occurrence of the flag wins, so adding
+  // it would raise that cap.
   if (
     budgetFlag !== undefined &&
     start.usd !== '' &&
@@ -56,7 +60,11 @@ export function presetCommand(
   };
 }
 
-/** Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. */
+/**
+ * Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. Version 0.1.0 stored a
+ * different prefix, `released.command`. Its `argv` is recognised by that prefix and by the absence of the argument
+ * `released.lacks`.
+ */
 function storedFlags({ command, message, released }: Preset, argv: readonly string[]): string[] {
   const isReleased =
     released !== undefined && !argv.includes(released.lacks) && released.command.every((word, i) => argv[i] === word);
@@ -65,6 +73,7 @@ function storedFlags({ command, message, released }: Preset, argv: readonly stri
   return flags;
 }
 
+/** Whether an option's `when` condition holds for this launch. A condition `$NAME` holds if that variable is set. */
 function applies({ when = 'starting' }: PresetOption, start: PresetLaunchContext): boolean {
   if (when === 'sandboxed' || when === 'unsandboxed') return (start.sandbox === 'full') === (when === 'sandboxed');
   if (when === 'resuming') return start.isResuming;
@@ -72,6 +81,10 @@ function applies({ when = 'starting' }: PresetOption, start: PresetLaunchContext
   return when === 'starting' || (start.env[when.slice(1)] ?? '') !== '';
 }
 
+/**
+ * Whether `flags` make a default option unnecessary: they contain its flag or a name in `unless`. If the option has an `only`
+ * list, just those names count.
+ */
 function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly string[]): boolean {
   const names = only ?? [...args.slice(0, 1).map((flag) => flag.split('=')[0]!), ...unless];
   return names.some((name) =>
@@ -79,8 +92,9 @@ function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly
       (flag) =>
         flag === name ||
         flag.startsWith(`${name}=`) ||
-        (name.length === 2 && flag.startsWith(name)) || // e.g. -sread-only
-        (!name.startsWith('-') && /^--[\w-]+=([^=]*)/.exec(flag)?.[1] === name), // e.g. --config=sandbox_mode=read-only
+        (name.length === 2 && flag.startsWith(name)) || // a short flag joined to its value, such as -sread-only
+        // A setting inside a flag's value, such as sandbox_mode in --config=sandbox_mode=read-only.
+        (!name.startsWith('-') && /^--[\w-]+=([^=]*)/.exec(flag)?.[1] === name),
     ),
   );
 }

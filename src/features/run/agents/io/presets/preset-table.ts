@@ -1,6 +1,9 @@
 /**
  * Types and lookups for presets, the agent programs that Skein knows by name. The data is in presets.json, which contains the
  * names of environment variables but never a credential.
+ *
+ * A "session" here is the program's own conversation, which a later attempt can resume. A "spec" is the description of an agent,
+ * with its command line, that a run stores.
  */
 import { basename } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
@@ -17,8 +20,8 @@ export interface Preset {
   /** Replaces `message` if the prompt is too long for an argument. The prompt is then on stdin and in `{scratch}/prompt.md`. */
   readonly longMessage?: readonly string[];
   /**
-   * Recognises specs stored by version 0.1.0: they start with `command` and never contain the argument `lacks`. That prefix is
-   * replaced by the current options.
+   * Recognises a command line that Skein 0.1.0 stored for this preset: it starts with this `command`, and does not contain the
+   * argument in `lacks`. That prefix is then replaced by the current command and options.
    */
   readonly released?: { readonly command: readonly string[]; readonly lacks: string };
   /** Arguments inserted before `message` when resuming a session. */
@@ -26,7 +29,8 @@ export interface Preset {
   /** Arguments inserted before `message` when not resuming, for a program that accepts an id for its new session. */
   readonly newSession?: readonly string[];
   /**
-   * Text that the program prints if the session to resume no longer exists. Nothing was spent, so it is restarted with a new one.
+   * Text that the program prints if the session to resume no longer exists. Nothing was spent then, so the program is restarted
+   * with a new session.
    */
   readonly resumeLost: string;
   /** The flag that caps the program's spending, in USD. */
@@ -35,8 +39,9 @@ export interface Preset {
   readonly fileFlag?: string;
   /** The stop signal after which the program still reports its cost. */
   readonly stopSignal?: 'SIGINT';
+  /** The format of the program's output, from which its usage is parsed. */
   readonly usage: work.AgentSpec['usage'];
-  /** Glob, relative to the first state folder, of the file where the program logs its token usage while it runs. */
+  /** Glob of the file where the program logs its token usage while it runs, relative to the first folder in `state`. */
   readonly journal?: string;
   /** Environment variables that contain credentials. */
   readonly keys: readonly string[];
@@ -51,15 +56,19 @@ export interface Preset {
   readonly usesKeychain?: boolean;
   /** Settings files that must be exposed because the sandbox would hide them. */
   readonly readable?: readonly string[];
-  /** Administrator-managed settings files. If one exists, `SKEIN_MCP_CONFIG` cannot be used. */
+  /**
+   * Administrator-managed settings files. If such a file exists, the program cannot be given the MCP configuration for Skein's
+   * memory tools (`SKEIN_MCP_CONFIG`).
+   */
   readonly managedSettings?: readonly string[];
   /**
-   * For a program that reads MCP servers only from its settings: where to put the extension manifest, within a `preserved` entry
-   * of the first state folder.
+   * For a program that reads MCP servers only from its settings: where to put the manifest of an extension that adds Skein's
+   * memory server. The path is relative to the first folder in `state`, and lies within one of its `preserved` entries.
    */
   readonly mcpExtension?: string;
   /** Name prefixes of files that the program creates for itself at the workspace root. They are not part of the change. */
   readonly litter?: readonly string[];
+  /** Instructions for the user: how to install the program, and in `credentials` how to log in. */
   readonly install: string;
   readonly credentials: string;
 }
@@ -70,12 +79,15 @@ export interface PresetOption {
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /**
-   * A condition evaluated at each launch, where `$NAME` means that the variable is set. An unconditional option is stored in the
-   * spec.
+   * A condition evaluated at each launch. `starting` always holds, and `$NAME` means that the variable is set. An option without
+   * a condition becomes part of the stored spec instead.
    */
   readonly when?: 'starting' | 'sandboxed' | 'unsandboxed' | 'resuming' | 'no-repository' | `$${string}`;
   readonly unless?: readonly string[];
-  /** For a repeatable flag, used instead of `unless`: only these arguments override the option. */
+  /**
+   * For a flag that may be repeated: the option is omitted only if the command line has one of these arguments. This replaces the
+   * test for the same flag and for `unless`.
+   */
   readonly only?: readonly string[];
 }
 
@@ -89,8 +101,8 @@ export interface StateFolder {
   /** File that exists after a login. */
   readonly login?: string;
   /**
-   * Entries that the program would execute or obey in the user's next session, so changes to them are discarded. `.` is the whole
-   * folder.
+   * Files and subfolders that the program would execute or obey the next time that the user starts it, such as hooks. An agent's
+   * changes to them are discarded. `.` is the whole folder.
    */
   readonly preserved: readonly string[];
 }

@@ -29,12 +29,14 @@ export interface AgentRequest {
   readonly passEnv: readonly string[];
   readonly timeoutMs: number | null;
   readonly attemptPrice: number | null;
+  /** The folders in which the program keeps its own state, such as its login. They stay writable in the sandbox. */
   readonly state?: readonly string[];
   readonly prices?: UserPrices;
   /** Settings for a `model:` agent. */
   readonly model?: ModelOptions;
 }
 
+/** On failure, `what` is the error message and `next` suggests a fix. */
 export type AgentResolution =
   | { readonly ok: true; readonly agent: work.AgentSpec }
   | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
@@ -53,8 +55,9 @@ const DEFAULT_TIMEOUT_MS = 30 * 60_000; // per attempt; published agent runs on 
 export function resolveAgent(request: AgentRequest, from: ResolveContext): AgentResolution {
   const answer = buildAgentSpec(request, from);
   if (!answer.ok || request.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) return answer;
-  // Make readable login folders writable state. A wrapper that could read a login but not save it would use up the refresh token
-  // and log the user out.
+  // The command may be a wrapper script around a known agent program. If the user made that program's login folder readable, make
+  // it writable too by adding it to `state`. A program that could read its login but not save it would use up the single-use
+  // refresh token, and so log the user out.
   const isKnown = (presetForAgent(answer.agent) ?? presetInShellCommand(answer.agent)) !== undefined;
   const state = isKnown ? [] : loginFoldersAmong(from.read ?? [], from.env ?? {});
   return state.length === 0 ? answer : { ok: true, agent: { ...answer.agent, state } };
@@ -89,15 +92,16 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
     const agent = { ...shared, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
     return { ok: true, agent: { ...agent, usage: 'acp-jsonl', passEnv: passedVariables(presetForAgent(agent)) } };
   }
-  // `claude --model haiku` is the preset with extra flags. A spec with a placeholder or a Skein variable is a custom command
-  // line.
+  // `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as `{task}` or a variable such as
+  // `$SKEIN_TASK`, it is a custom shell command instead.
   const isOwnLine = request.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(request.spec);
   const preset = isOwnLine ? undefined : findPreset(request.spec.trim().split(/\s/, 1)[0]!);
   if (preset !== undefined) {
     const words = splitWords(request.spec);
     if (words === null) return unknown(`a quote is not closed in: ${request.spec}`, 'close it, or put a backslash before it');
     const flags = [...words.slice(words[1] === preset.command[1] ? 2 : 1), ...request.args];
-    // The program would mistake a positional argument for its prompt. Only aider accepts them, as file names.
+    // Reject a positional argument, which the program would mistake for its prompt. Only a preset with `fileFlag` (aider) accepts
+    // positional arguments, as file names.
     const operand = flags.includes('--')
       ? '--'
       : preset.fileFlag === undefined && flags[0]?.startsWith('-') === false
@@ -181,8 +185,9 @@ export function agentsOnPath(path: string): readonly { name: string; command: st
 }
 
 /**
- * Looks for a preset's login by checking which variables and files exist. `seen` is where it was found, or null. `next` explains
- * how to log in. `hidden` is the cloud provider's credentials folder, which the sandbox hides unless the user exposes it.
+ * Looks for a preset's login by checking which variables and files exist. `seen` is the variable or file that was found, or null.
+ * `next` explains how to log in. `hidden` is the credentials folder of the selected cloud provider, if the login needs that
+ * folder; the sandbox hides it unless the user exposes it.
  */
 export function detectLogin(
   name: string,
