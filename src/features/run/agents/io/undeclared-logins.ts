@@ -1,7 +1,10 @@
 /**
- * Preserves the login of an agent program that has no preset and no `state:` setting. The sandbox discards writes to HOME, but a
- * refresh token is single-use, so discarding its replacement would log the user out. The login folder therefore gets an on-disk
- * overlay, from which only refreshed tokens are copied back to the user's file.
+ * Preserves the login of an agent program whose state folder Skein does not know, because the program has no built-in
+ * configuration (preset) and no `state:` setting. The sandbox discards writes to HOME. But a refresh token is single-use, so
+ * discarding the new token that replaces it would log the user out.
+ *
+ * The login folder therefore gets an overlay: the program's writes go to a separate directory on disk, which this process can
+ * read. Only refreshed tokens are copied from there to the user's file.
  */
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -24,6 +27,7 @@ export interface LoginFolder {
 }
 
 export interface LoginLayers {
+  /** The overlays to add to the sandbox. Each has the folder's `path`, and the `scratch` directory that receives its writes. */
   readonly caches: readonly CacheLayer[];
   /** Saves the tokens one last time and removes the overlays. Call it after the program has exited. */
   close(): void;
@@ -34,8 +38,8 @@ const POLL_MS = 100;
 const ENTRIES_MAX = 64;
 
 /**
- * Finds the folders that are named after a word in `argv` and contain a login. Files that the sandbox hides or that are already
- * `writable` are excluded.
+ * Finds the folders that are named after a word in `argv` and contain a login, such as `~/.myagent` or `~/.config/myagent` for
+ * `myagent`. Files that the sandbox hides or that are already `writable` are excluded.
  */
 export function findUndeclaredLogins(argv: readonly string[], env: Env, writable: readonly string[]): LoginFolder[] {
   const home = env.HOME ?? homedir();
@@ -59,13 +63,17 @@ export function findUndeclaredLogins(argv: readonly string[], env: Env, writable
  */
 export async function followLogins(folders: readonly LoginFolder[]): Promise<LoginLayers | null> {
   if (folders.length === 0 || !(await layersOnDisk(viewStore()))) return null;
+  // `viewStore()` is a private directory that no sandbox can see.
   const store = mkdtempSync(join(viewStore(), `${process.pid}-`));
   const caches = folders.map(({ path }, index) => ({ path, scratch: join(store, String(index)) }));
   for (const { scratch } of caches) mkdirSync(scratch);
+  // An overlay keeps the files that were written in its `upper` directory. `recordCopies` lists them on disk, for recovery after
+  // a crash.
   const copies = folders.flatMap(({ path, files }, index) =>
     files.map((file) => ({ real: join(path, file), copy: join(caches[index]!.scratch, 'upper', file) })),
   );
   recordCopies(store, copies);
+  // For each login file, the refresh tokens that it has contained, so that an old token is never restored.
   const known = copies.map(() => new Set<string>());
   const save = (): string[] => copies.flatMap((copy, index) => collectErrors(() => saveTokens(copy, known[index]!)));
   save();
@@ -74,7 +82,7 @@ export async function followLogins(folders: readonly LoginFolder[]): Promise<Log
     caches,
     close() {
       clearInterval(timer);
-      // If saving fails, keep the copies so that the next run can retry.
+      // `save` returns its errors. If there are any, keep the overlays so that the next run can retry.
       if (save().length === 0) collectErrors(() => removeAll(store));
     },
   };

@@ -4,7 +4,7 @@ import { recordError, leadingStatus, recordMessageParts, type MutableUsage } fro
 
 /**
  * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include cached tokens. Its final total
- * includes earlier attempts, so tokens are summed per message instead.
+ * includes earlier attempts of a resumed session, so tokens are summed per message instead.
  */
 export function qwenUsageParser(state: MutableUsage): (line: string) => void {
   return (line) => {

@@ -1,7 +1,12 @@
 /**
- * Extracts cost, tokens, session id and errors from an agent program's output, one line at a time. The parsers never throw. A
- * value that was not reported is null, never 0. `saidDone` is only the agent's own claim; the checks decide whether the task is
- * done.
+ * Extracts cost, tokens, session id and errors from an agent program's output, one line at a time. There is one parser for each
+ * output format, named after the program. Some programs also log their tokens to a session log file, which the `...Journal`
+ * functions read. The parsers never throw.
+ *
+ * A value that was not reported is null, never 0. `sum`, `text` and `object` read a field of untrusted JSON and return null if it
+ * is invalid, so `sum(x)` also serves to validate a single number. `saidDone` is only the agent's own claim that it has finished;
+ * the checks decide whether the task is done. `isOwn` marks an error of the program itself, as opposed to an error from its model
+ * provider.
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -94,10 +99,14 @@ const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new 
 ]);
 
 function claude(state: MutableUsage, prices: Prices): (line: string) => void {
-  const models: Fields[] = []; // per-model usage since the previous result event
+  const models: Fields[] = []; // the usage per model, collected from all `result` events so far
   const responses = new Map<string, { tokens: number; cost: number; chars: number }>();
   let [tokens, estimate] = [0, 0];
-  /** A message is repeated once per content block, with the same usage. */
+  /**
+   * Updates the token count and the estimated cost from one response. Claude Code prints a response once per content block, each
+   * time with the same usage, so only the difference from its earlier copy is added. `chars` gives a lower bound for the output
+   * tokens.
+   */
   const count = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
     const id = text(message.id) ?? String(responses.size);
     const before = responses.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
@@ -108,10 +117,12 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
     state.tokens = sum((tokens += response.tokens - before.tokens));
     state.estimate = sum((estimate += response.cost - before.cost));
   };
+  // Applies a `result` event, which has the reported cost and the outcome.
   const finish = (event: Fields): void => {
     for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
       if (model !== null) models.push(model);
-    // Prefer the per-result figures. The others cover the whole session, which may include earlier attempts.
+    // Prefer `model_usage_since_last_result`. `total_cost_usd` and `usage` cover the whole session, which may include earlier
+    // attempts.
     const isPerResult = models.length > 0 || object(event.model_usage_since_last_result) !== null;
     const cost = isPerResult ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
     state.cost = micros(cost) ?? state.cost;
@@ -166,7 +177,8 @@ function codex(state: MutableUsage): (line: string) => void {
     if (event.type === 'thread.started') state.session = text(event.thread_id);
     if (event.type === 'turn.completed') {
       const usage = object(event.usage);
-      // Input tokens include cached ones. The figures are cumulative for the thread, so the last turn has the total.
+      // Input tokens include cached tokens. The figures are cumulative for the session (a "thread" in Codex), so the last turn
+      // has the total.
       if (usage !== null) state.tokens = sum(usage.input_tokens, usage.output_tokens) ?? state.tokens;
       state.saidDone = true;
       state.error = null;
@@ -181,7 +193,8 @@ function codex(state: MutableUsage): (line: string) => void {
 }
 
 /**
- * After each response Codex logs the thread's cumulative total. Usage from before `since` is subtracted, for resumed sessions.
+ * Reads Codex's session log, which has the cumulative total after each response. Usage from before `since` belongs to earlier
+ * attempts of a resumed session, and is subtracted.
  */
 function codexJournal(since: string): JournalReader {
   let before = 0;
@@ -199,8 +212,8 @@ function codexJournal(since: string): JournalReader {
 }
 
 /**
- * Gemini rewrites a message after each of its tool results. The first copy is short and has the tokens, so long lines are
- * skipped.
+ * Reads Gemini's session log. Gemini logs a message again after each of its tool results. The first copy is short and already has
+ * the token count, so long lines are skipped.
  */
 function geminiJournal(since: string): JournalReader {
   const perMessage = new Map<string, number>();
@@ -296,8 +309,8 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /**
- * aider prints plain text and exits with 0 after a provider error. A model's response could imitate an error line, but it is
- * followed by a token count, which clears the error.
+ * aider prints plain text and exits with 0 after a provider error. A model's response could contain text that looks like an error
+ * line, but every response is followed by a "Tokens:" line, which clears the error.
  */
 function aider(state: MutableUsage): (line: string) => void {
   return (line) => {
@@ -315,7 +328,7 @@ function aider(state: MutableUsage): (line: string) => void {
     if (raised !== undefined) return recordError(state, line, { status: AIDER_STATUS.get(raised) ?? null });
     if (line.startsWith('No LLM model was specified and no API keys')) return recordError(state, line, { kind: 'login' });
     if (state.error !== null && !line.startsWith('Retrying in'))
-      // aider wraps the error at 80 columns
+      // aider wraps an error at 80 columns, so append the continuation line
       state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, MESSAGE_CHARS_MAX) };
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
@@ -324,8 +337,8 @@ function aider(state: MutableUsage): (line: string) => void {
 }
 
 /**
- * Parses the output of Skein's model agent and ACP client. They print running totals, which are null if a response had no usage
- * report.
+ * Parses the output of Skein's built-in model agent and its Agent Client Protocol client. They print running totals, which are
+ * null if a response had no usage report.
  */
 function skeinLines(state: MutableUsage): (line: string) => void {
   return (line) => {

@@ -1,6 +1,7 @@
 /**
- * Decides on which machine an attempt's agent runs. An attempt is bound to a machine only when its agent starts. Until then it
- * takes the first free slot anywhere, and an idle machine steals it from one that is slow to prepare its clone.
+ * Decides on which machine an attempt's agent runs: this machine, or a remote "worker". Each machine has a number of slots for
+ * agents. An attempt takes the first free slot anywhere, and is bound to that machine only when its agent starts. If a worker is
+ * slow to prepare the attempt's clone and another machine is idle, the attempt is moved ("stolen").
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortsWork } from '../../../../core/protocol/halt-levels.ts';
@@ -29,22 +30,26 @@ export interface PlacementOptions {
   /** The run's halt scopes, in addition to `global`. */
   readonly scopes: readonly string[];
   readonly limits: work.Limits;
-  /** The agent slots of this machine. */
+  /** Tells whether this machine has a free slot for an agent. */
   readonly staged: Pick<StagedAgents, 'hasSlot'>;
   readonly onUsage: OnUsage;
   readonly askMemory: AskMemory;
+  /** Reports why an attempt is waiting. An empty `why` means that the wait has ended. */
   readonly onWait: (wait: work.Wait) => Promise<void>;
 }
 
-/** A clone on this machine, with the request that a worker needs to make its own. */
+/**
+ * A clone on this machine. `request` created it, and a worker needs the same request to make its own clone. `ms` is how long it
+ * took to prepare here.
+ */
 interface Clone {
   readonly request: work.WorkspacePayload;
   readonly ms: number;
 }
 
 /**
- * Wraps the activities so that agents run wherever a slot is free. Remote machines are preferred, because this one also runs the
- * checks. `wrapLocal` wraps the activities for local use.
+ * Wraps the activities in `table` so that agents run wherever a slot is free. Remote machines are preferred, because this machine
+ * also runs the checks. `wrapLocal` is applied to the activities that run here.
  */
 export function withRemoteAgents(
   table: WorkTable,
@@ -72,7 +77,8 @@ export function withRemoteAgents(
     const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= slowAt && hasIdleMachine();
     const recording: Promise<void>[] = [];
-    // Drop the session id. The edits of an interrupted attempt stay on the remote machine, so its session cannot be resumed.
+    // Report the usage without the agent's session id. The edits of an interrupted attempt stay on the remote machine, so its
+    // session must not be resumed.
     const recordUsage = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
     const remoteAttempt = machine.runAttempt({ workspace: request, agent: payload, limits }, io, {
       halted,
@@ -86,6 +92,8 @@ export function withRemoteAgents(
     });
     if (remoteResult === null) return null;
     const { body, done } = remoteResult;
+    // `body` holds the agent's output (`printed` bytes), then its transcript (`transcript` bytes), then a git pack with the
+    // commit `change`.
     const { result, change, violations, printed, transcript = 0 } = done;
     keepTranscript(payload, body.subarray(printed, printed + transcript));
     await importPack(io, payload.repository, body.subarray(printed + transcript));
@@ -96,27 +104,29 @@ export function withRemoteAgents(
 
   const agent: ActivityFunction<work.AgentPayload, work.AgentResult> = async (payload, io) => {
     const clone = clones.get(payload.workspace);
-    // A goal's programs and recorded agents need files on this machine.
+    // A goal's own programs (`only` is set) and recorded agents, which apply stored patches, need files on this machine.
     if (clone === undefined || payload.agent.only !== null || payload.agent.kind === 'recorded')
       return local['work.agent'](payload, io);
     const report = (why: string): Promise<void> => onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
+    // The machines that this attempt has tried. It comes back here only if a machine was too slow.
     const slow = new Set<Machine>();
     const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
     const isHalted = (): boolean => halts.read().inForce(haltScopesFor(payload)).length > 0;
     const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
     for (let isWaiting = false; ;) {
       io.signal.throwIfAborted();
-      // While a halt is being lifted in stages, agents run only here, where the stages are enforced.
+      // After a halt, work may resume in stages, each of which allows a percentage (`share`) of the agents. During those stages
+      // agents run only on this machine, which enforces them.
       const isStaged = halts.read().stage(haltScopesFor(payload)).share < 100;
       const machine = isStaged ? null : machines.free(isWaiting ? new Set() : slow);
-      // A halt frees the slots of the agents that it stops. A waiting attempt must not take one, because it would be charged and
-      // then stopped.
+      // Wait if no slot is free. An attempt that is already waiting also keeps waiting during a halt. The halt frees the slots of
+      // the agents that it stops, and an attempt that took such a slot would be charged and then stopped.
       if ((machine === null && !isStaged && !hasLocalSlot()) || (isWaiting && isHalted())) {
         if (!isWaiting) await report('waits for its turn: no machine has a free slot');
         isWaiting = true;
         await sleep(SLOT_POLL_MS, undefined, { signal: io.signal });
       } else if (isWaiting) {
-        await report(''); // another attempt may take the slot during this await, so loop and look again
+        await report(''); // ends the wait; another attempt may take the slot during this await, so loop and look again
         isWaiting = false;
         slow.clear();
       } else if (machine === null) return local['work.agent'](payload, io);

@@ -1,12 +1,14 @@
 /**
- * Translates each agent program's JSON output lines into transcript entries. Unknown events are ignored, and malformed input
- * never throws.
+ * Translates each agent program's JSON output lines into the entries of a transcript, the common record of what an agent did.
+ * There is one handler for each program, named after it. A `denial` entry is a tool call that was not permitted.
+ * `AgentSpec.usage` names a program's output format. Unknown events are ignored, and malformed input never throws.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { TranscriptEntry } from './events.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
+/** Receives the translated entries. */
 export interface Sink {
   add(entry: TranscriptEntry): void;
   /** Appends a fragment of a streamed message. */
@@ -60,7 +62,7 @@ const FORMATS: Partial<Record<work.AgentSpec['usage'], (sink: Sink) => (event: F
 function claude(sink: Sink): (event: Fields) => void {
   const tools = new Map<unknown, string>();
   const denied = new Set<unknown>();
-  let last = ''; // the result event repeats the last message
+  let last = ''; // the last message, which the final `result` event repeats and which must not be recorded twice
   return (event) => {
     for (const part of list(object(event.message).content).map(object)) {
       if (part.type === 'text' && event.type === 'assistant') {
@@ -99,7 +101,7 @@ function claude(sink: Sink): (event: Fields) => void {
 
 function codex(sink: Sink): (event: Fields) => void {
   const started = new Set<unknown>();
-  let last = ''; // a failed turn repeats the last error
+  let last = ''; // the last error, which `turn.failed` repeats and which must not be recorded twice
   const error = (message: string): void => {
     if (message !== last) sink.add({ type: /^Reconnecting\b/.test(message) ? 'retry' : 'error', text: message });
     last = message;
@@ -212,7 +214,7 @@ function pi(sink: Sink): (event: Fields) => void {
   };
 }
 
-/** Handles the output of Skein's own programs: the model agent and the ACP client. */
+/** Handles the output of Skein's own programs: its built-in model agent and its Agent Client Protocol client. */
 function skeinLines(sink: Sink): (event: Fields) => void {
   return (event) => {
     const tool = text(event.tool);

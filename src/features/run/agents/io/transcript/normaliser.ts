@@ -1,4 +1,7 @@
-/** Converts an agent process's stdout and stderr into transcript entries, in arrival order. */
+/**
+ * Converts an agent process's stdout and stderr into transcript entries, in arrival order. JSON lines and known status lines are
+ * translated by the handlers in formats.ts. All other output becomes plain `stdout` and `stderr` entries.
+ */
 import { StringDecoder } from 'node:string_decoder';
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { TranscriptEntry } from './events.ts';
@@ -14,12 +17,14 @@ export class Normaliser {
   readonly #text: ReturnType<typeof textFormat>;
   readonly #streams = { stdout: newStream(), stderr: newStream() };
   readonly #entries: TranscriptEntry[] = [];
+  /** The fragments so far of a message that the agent streams in pieces. */
   #message = '';
   /** The number of lines parsed individually, which the caller uses to bound the work. */
   lines = 0;
 
   /**
-   * Paths inside `workspace` are made relative in tool calls, because the long prefix would otherwise fill the displayed line.
+   * `kind` is the agent's output format. Paths inside `workspace` are made relative in tool calls, because the long prefix would
+   * otherwise fill the displayed line.
    */
   constructor(kind: work.AgentSpec['usage'], workspace?: string) {
     this.#text = textFormat(kind);
@@ -70,7 +75,8 @@ export class Normaliser {
    */
   flush(isEnd: boolean): TranscriptEntry[] {
     for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#hasPartialText(name)) this.#endLine(name);
-    if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage(); // a secret split across two entries would not be masked
+    // Do not end a message in the middle of a word: a secret split across two entries would not be masked.
+    if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage();
     return this.#take();
   }
 
@@ -127,6 +133,10 @@ export class Normaliser {
   }
 }
 
+/**
+ * The state of one output stream. `partial` is its unfinished line, and `isJson` says whether that line is a JSON event.
+ * `skipping` is true while the rest of an overlong line is being discarded.
+ */
 function newStream(): { decoder: StringDecoder; partial: string; isJson: boolean; skipping: boolean } {
   return { decoder: new StringDecoder('utf8'), partial: '', isJson: false, skipping: false };
 }

@@ -11,12 +11,14 @@ type AgentActivity = ActivityFunction<work.AgentPayload, work.AgentResult>;
 
 export const TRANSCRIPT_BYTES_MAX: number = 16 * 1024 * 1024; // about 2,000 tool results of maximum size
 const LINES_MAX = 250_000; // bounds the cost of parsing heavy output that yields no events
-const TAIL_BYTES = 64 * 1024; // kept per stream past the limit, since the final output explains why the agent stopped
+// Once the transcript is full, this much of the end of each stream is still kept, because it explains why the agent stopped.
+const TAIL_BYTES = 64 * 1024;
 const IDLE_MS = 2_000; // after this much inactivity, an unfinished line or message is written as it is
 
 /**
- * Wraps `activity` to record the process that it starts with `onStdout`, which is the agent. `mask` hides secrets. It runs on
- * decoded text, so it also catches a secret that was escaped or split across lines in the raw stream.
+ * Wraps `activity` so that the agent's output is recorded. The activity may start several processes; the agent is the one that it
+ * starts with an `onStdout` listener. `mask` hides secrets. It is applied to decoded text, so it also catches a secret that was
+ * escaped or split across lines in the raw stream.
  */
 export function withTranscript(activity: AgentActivity, places: Places, mask?: (text: string) => string): AgentActivity {
   return async (payload, io) => {
@@ -42,6 +44,7 @@ export function withTranscript(activity: AgentActivity, places: Places, mask?: (
     };
     try {
       const result = await activity(payload, { ...io, exec });
+      // A `recorded` agent only applies a stored patch and has no output of its own, so record the summary in its result.
       const played: TranscriptEntry[] = agent.kind === 'recorded' ? [{ type: 'stdout', text: result.tail }] : [];
       writer.write([...played, endEntry(result, io.signal.aborted)]);
       return result;
@@ -67,7 +70,10 @@ export function endEntry({ ended, exitCode, provider, over }: work.AgentResult, 
   return { type: 'end', ok: ended === 'exit' && exitCode === 0 && provider === undefined, text: `${reasons[ended]}${refusal}` };
 }
 
-/** Records the output of one process. Once a limit is reached, it stops parsing and keeps only the end of the output. */
+/**
+ * Records the output of one process, which a `Normaliser` converts into transcript entries. Once a limit is reached, it stops
+ * parsing and keeps only the end of the output.
+ */
 class Recording {
   readonly #newNormaliser: () => Normaliser;
   readonly #writer: TranscriptWriter;
