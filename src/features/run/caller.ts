@@ -1,6 +1,6 @@
 /**
- * Records in `caller.json` which task of a fleet started a run. Such a run is never pruned, and `skein explain` names the
- * messages that called it.
+ * A fleet's agent can start a run to carry out one of the fleet's tasks. This file records in the run's `caller.json` which agent
+ * and task that was. Such a run is never pruned, and `skein explain` names the fleet's messages that called it.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,10 +1,14 @@
 /**
- * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in its own clone of the repository,
- * where an agent gets a private clone, its task and its limits just as it would locally. Its change comes back as a git pack and
+ * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in its own clone of the repository.
+ * There an agent gets a private clone, its task and its limits, just as it would locally. Its change comes back as a git pack and
  * is applied to the attempt's local clone, from where it is collected, checked and landed as usual.
  *
  *   work.workspace (local) ─▶ work.agent ─ remote slot free? ─▶ send base ─▶ clone, run agent ─▶ return change
  *                                        └ no: run locally                   (on the worker)     └▶ apply to the local clone
+ *
+ * The `do` field names a message (see worker.ts). This side sends `keep` with the base commit, and then `try`. The worker
+ * prepares the clone and answers `ready`. After `go` it starts the agent, and it ends with `done` or `failed`. Before `go`, an
+ * attempt on a slow worker can be moved to an idle machine ("stolen").
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import {
@@ -53,6 +57,7 @@ interface Connection {
   readonly places: number;
   /** The commits that the worker is known to have. */
   readonly tips: Set<string>;
+  /** Whether the worker waits for `go` before it starts an agent. */
   readonly confirms: boolean;
 }
 
@@ -74,10 +79,12 @@ export class Machine {
     this.#sandbox = sandbox;
   }
 
+  /** The number of agent slots, or 0 while disconnected. */
   get places(): number {
     return this.#connection?.places ?? 0;
   }
 
+  /** The number of slots that can take an attempt now. */
   get free(): number {
     return performance.now() < this.#pausedUntil ? 0 : this.places - this.#attempts.size;
   }
@@ -140,8 +147,8 @@ export class Machine {
   }
 
   /**
-   * Runs an attempt on the worker and returns its result, with the change as a git pack. Returns null if it was stolen before its
-   * agent started.
+   * Runs an attempt on the worker and returns its result, with the change as a git pack at the end of `body`. Returns null if the
+   * attempt was stolen before its agent started.
    */
   async runAttempt(
     { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
@@ -168,6 +175,7 @@ export class Machine {
       onUsage,
       askMemory,
     });
+    // Stop the attempt if a halt covers it, or give it up if another machine steals it.
     const watching = setInterval(() => {
       if (why !== '') return;
       if ((why = halted()) !== '') return stop();
@@ -196,7 +204,8 @@ export class Machine {
       if (io.signal.aborted || why !== '') stop();
       const [message, body] = (await ended.promise) ?? [];
       if (message?.do === 'done') return { done: message, body: body! };
-      for (const commit of missing) tips.delete(commit); // storing this commit may be what failed, so send it again next time
+      // The attempt did not succeed, perhaps because the worker could not store this commit, so send it again next time.
+      for (const commit of missing) tips.delete(commit);
       if (message === undefined) return null;
       if (message.interrupted && why === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
       if (message.interrupted) throw new InterruptedError(why === '' ? message.detail : why);

@@ -31,12 +31,13 @@ export type ToWorker =
   /** Comes with a git pack of a base commit, which the worker stores for later clones. */
   | { readonly do: 'keep' }
   | {
+      /** Starts an attempt: the worker prepares a clone and runs the agent in it. */
       readonly do: 'try';
       readonly id: number;
       readonly workspace: work.WorkspacePayload;
       readonly agent: work.AgentPayload;
       readonly limits: work.Limits;
-      /** The worker answers `ready` and waits for `go` before it starts the agent. */
+      /** If true, the worker answers `ready` when the clone is prepared, and waits for `go` before it starts the agent. */
       readonly confirm?: boolean;
     }
   | { readonly do: 'go'; readonly id: number }
@@ -51,6 +52,7 @@ export type FromWorker =
       /** How many agents the worker can run at once. */
       readonly places: number;
       readonly sandbox: work.RunSpec['sandbox'];
+      /** Commits that the worker already has, so that their history need not be sent. */
       readonly tips: readonly string[];
       /** True if the worker supports `confirm`. */
       readonly confirms?: boolean;
@@ -59,7 +61,7 @@ export type FromWorker =
   | { readonly do: 'ready'; readonly id: number }
   /** What a running agent has used so far. */
   | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
-  /** A request to the run's memory, which gets an `answer`. */
+  /** An agent's request to the run's shared memory store. The reply is an `answer` message with the same `call` number. */
   | { readonly do: 'memory'; readonly id: number; readonly call: number; readonly request: ControlRequest }
   /**
    * The attempt has ended. The body has the agent's output (`printed` bytes), its transcript (`transcript` bytes) and the pack of
@@ -83,12 +85,19 @@ export type FromWorker =
       readonly interrupted: boolean;
     };
 
-const PREFIX = 'for-'; // keeps these runs apart from the local, numbered ones
+// The start of the names under which remote runs are kept here, which separates them from this repository's own, numbered runs.
+const PREFIX = 'for-';
 
-/** Violations that only the worker can detect. The run's machine finds all others again in the change. */
+/**
+ * The rules whose violations only the worker can detect, and therefore reports. The run's machine finds all other violations
+ * itself when it screens the change.
+ */
 const WORKER_ONLY_RULES: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
-/** Serves the run at the other end of `ends` until the connection closes. */
+/**
+ * Serves the run at the other end of the stream `ends` until the connection closes. `top` is the root of this machine's
+ * repository.
+ */
 export async function workFor(
   top: string,
   ends: TwoWayStream,
@@ -114,7 +123,7 @@ export async function workFor(
       if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
       if (message.do === 'keep') {
         packsStored = packsStored
-          .catch(() => {}) // the attempt that needed that pack has failed, so it will be sent again
+          .catch(() => {}) // ignore an earlier pack's failure: the attempt that needed it has failed, so it will be sent again
           .then(() => importPack({ exec: direct }, top, pack));
         return void packsStored.catch(() => {});
       }
@@ -129,6 +138,7 @@ export async function workFor(
     },
     () => disconnected.resolve(),
   );
+  // By run name: the run's activities on this machine. They are "unrecorded": the run's own machine keeps its records.
   const hosts = new Map<string, ReturnType<typeof openUnrecordedRun>>();
   /** The id of each running attempt, by its workspace. */
   const ids = new Map<string, number>();
@@ -153,6 +163,7 @@ export async function workFor(
     if (!signal.aborted) await promise;
   };
 
+  // Runs one attempt and sends `done` or `failed`. `bases` resolves when the base commits received so far are stored.
   const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
     const { id, workspace, agent, limits } = message;
     // Runs from different repositories may have the same number, so include a hash of the path.
@@ -173,6 +184,7 @@ export async function workFor(
         await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
         throw new InterruptedError('the attempt was stopped before its agent started');
       }
+      // Paths into the repository of the run's machine become paths into this machine's repository.
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
       ids.set(path, id);
       const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);

@@ -19,11 +19,11 @@ export interface ModuleGraph {
 
 export interface ModuleNode {
   readonly imports: readonly { readonly path: string; readonly kind: Import['kind'] }[];
-  /** Why some import could not be resolved, or '' if all were. */
+  /** Why some import could not be resolved, or '' if all were. A module with such an import is called "open". */
   readonly open: string;
 }
 
-/** Reading this many takes about 4 s on one core. */
+/** The most files in the graph. Reading this many takes about 4 s on one core. */
 export const MODULES_MAX = 20_000;
 
 const CODE = /\.(?:[cm]?[jt]s|[jt]sx)$/;
@@ -95,6 +95,7 @@ async function readPackages(paths: readonly string[], read: (path: string) => Pr
 }
 
 function buildModuleNode(path: string, text: string, tracked: ReadonlySet<string>, packages: readonly Package[]): ModuleNode {
+  // `computed` is true if the file imports by an expression, such as `import(name)`.
   const { imports, computed } = scanImports(text);
   const found: { path: string; kind: Import['kind'] }[] = [];
   let open = computed ? 'it imports by a computed name' : '';
@@ -142,6 +143,8 @@ function resolve(
   const file = fileAt(join(target.directory, rest === '.' ? target.main : rest) ?? '');
   return file === null ? null : [file];
 
+  // Returns the tracked file that an import of `path` loads. It tries the suffixes, then the TypeScript source of a `.js` name,
+  // then the `main` of a package in that directory.
   function fileAt(path: string): string | null {
     for (const ending of ENDINGS) if (tracked.has(path + ending)) return path + ending;
     const source = path.replace(/\.([cm]?)js(x?)$/, '.$1ts$2');
@@ -151,7 +154,10 @@ function resolve(
     return main === null || main === path ? null : (fileAt(main) ?? fileAt(join(path, 'index.js') ?? ''));
   }
 
-  /** Resolves a key in an `imports` or `exports` map to the targets of all conditions, which errs towards more tests. */
+  /**
+   * Resolves a key in the `imports` or `exports` map of a package.json. It returns the targets of all conditions, such as
+   * `import` and `require`, which errs towards more tests.
+   */
   function resolveMapped(map: Readonly<Record<string, unknown>>, key: string, within: Package): readonly string[] | null {
     let wildcard = '';
     let value = map[key];
@@ -215,6 +221,8 @@ export function affectedTests(graph: ModuleGraph, tests: readonly string[], chan
     for (const path of reached) for (const importer of importers.get(path) ?? []) reached.add(importer);
     return reached;
   };
+  // `certain` are the files that are known to import a changed file. A module with an unresolved import may import one too, so
+  // its importers count as well. `why` then names one such module.
   const certain = withImporters(changed);
   const open = [...graph.modules].filter(([path, node]) => node.open !== '' && !certain.has(path)).map(([path]) => path);
   const reached = withImporters([...certain, ...open]);
@@ -253,8 +261,8 @@ const VALUED: Readonly<Record<Runner, RegExp>> = {
 };
 
 /**
- * Parses a shell command that starts one test runner, or returns null. Coverage wrappers are dropped, because their thresholds
- * apply only to a full run.
+ * Parses a shell command that starts one test runner, or returns null. Coverage wrappers (`c8`, `nyc`) and options are dropped,
+ * because coverage thresholds apply only when all tests run.
  */
 function testCommand(command: string): TestCommand | null {
   if (splitChain(command)?.length !== 1 || /[$\\]/.test(command)) return null;
@@ -262,6 +270,7 @@ function testCommand(command: string): TestCommand | null {
   const env: string[] = [];
   const launchers: string[] = [];
   let at = 0;
+  // Skip to the runner, past variable assignments, launchers such as `npx`, and a coverage wrapper with its options.
   for (let wrapped = false; at < all.length; at += 1) {
     const word = all[at]!;
     if (/^[A-Za-z_]\w*=/.test(word))
@@ -307,6 +316,7 @@ const isCoverage = (word: string): boolean =>
 
 const NODE_DEFAULT = /(?:^|\/)(?:test\/.*|(?:.*[.\-_])?test|test-[^/]*)\.[cm]?[jt]s$/;
 const SUFFIXED = /\.(?:test|spec)\.[cm]?[jt]sx?$/;
+/** The files that each runner runs if the command names none. tape has no default. */
 const DEFAULTS: Readonly<Record<Runner, RegExp>> = {
   node: NODE_DEFAULT,
   tap: /(?:^|\/)(?:(?:tests?|__tests__)\/.*|(?:.*\.)?(?:tests?|spec))\.(?:[cm]?[jt]s|[jt]sx)$/,

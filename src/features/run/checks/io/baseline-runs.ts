@@ -1,6 +1,6 @@
 /**
- * Executes the individual passes of a baseline, which runs the checks on the unchanged tree. Each check's verdict is saved when
- * it finishes, so a resumed run continues where it stopped.
+ * Executes the passes of a baseline. A pass runs the checks once on the unchanged tree, and a baseline needs several passes to
+ * detect flaky results. Each check's verdict is saved when it finishes, so a resumed run continues where it stopped.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,7 +29,10 @@ export class BaselineRuns {
     this.#directory = join(checks.options.places.workspaces(payload.run), 'baseline');
   }
 
-  /** Runs the checks once in a fresh checkout, skipping those that this pass finished in an earlier session. */
+  /**
+   * Runs the checks once in a fresh checkout, skipping those that the pass named `label` finished in an earlier session. If
+   * `announces` is set, each verdict is reported to the `onVerdict` listener.
+   */
   async pass(label: string, specs: readonly work.CheckSpec[], announces = false): Promise<RunChecks> {
     const store = textCache(this.#directory);
     const key = verdictKey([label, ...(await this.#checks.keys(this.#payload, specs, this.#io))]);
@@ -61,8 +64,8 @@ export class BaselineRuns {
   }
 
   /**
-   * Deletes the saved passes once the run's record has the baseline. A later measurement means that something changed, so it must
-   * not reuse them.
+   * Deletes the saved passes, once the baseline is complete. The baseline is only taken again if something has changed, so the
+   * passes must not be reused.
    */
   discard(): Promise<void> {
     return rm(this.#directory, { recursive: true, force: true });
@@ -70,8 +73,9 @@ export class BaselineRuns {
 }
 
 /**
- * Whether a finished check must run again because the new checkout lacks what it built. Test runs are not repeated. If a later
- * check needed their output, the baseline's serial rerun corrects that.
+ * Whether a finished check must run again, because it may have built files that later checks need and that the new checkout
+ * lacks. A check that ran tests (it has `counts`, or its command says so) is not repeated. If a later check needed its output and
+ * fails, baseline.ts corrects that when it reruns the failing checks.
  */
 function mayBeNeeded({ command }: work.CheckSpec, { counts }: Verdict): boolean {
   return mayBuild(command) && counts === null && !/test|spec/i.test(command);

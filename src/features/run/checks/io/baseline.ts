@@ -1,6 +1,6 @@
 /**
  * Implements the `work.baseline` activity. It runs the checks on the base tree twice to detect flaky ("unstable") results, and
- * diagnoses checks that cannot be used.
+ * diagnoses checks that cannot be used. A check reports either tests or "findings", such as a linter's messages.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
@@ -19,8 +19,10 @@ const BASELINE_SHARE = 0.5; // share of the remaining time limit that reruns may
 
 export function baselineActivity(checks: Checks): ActivityFunction<work.BaselinePayload, work.BaselineResult> {
   return async (payload, baseIo) => {
+    // The baseline runs the user's own commit, so its build output may fill the caches that later checks and agents use.
     const io = seedingCaches(baseIo);
-    // Detect the checks again, because `skein land` takes a baseline of a later commit than the one they were detected in.
+    // Detect the checks again, because `skein land` takes a baseline of a later commit than the commit in which the checks were
+    // detected.
     const specs = payload.checks.some(isDetected)
       ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
       : payload.checks;
@@ -35,6 +37,8 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       const unusable: work.UnusableCheck[] = [];
       const absent: string[] = [];
       for (const verdict of described) {
+        // An optional check that does not work here is ignored ("set aside") with a note. Any other check is diagnosed, and may
+        // be reported as unusable.
         const note = await setAsideNote(verdict, described, diagnosis, userPath(checks.env));
         const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
         if (problem !== null) unusable.push(problem);
@@ -61,7 +65,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
     const runs = new BaselineRuns(checks, payload, io);
     const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
-    // Do not cache a verdict that was not reproduced.
+    // Cache the passing verdicts, unless the passes disagreed or did not use the tree's own dependencies.
     if (!serial && isOwn)
       await checks.cacheVerdicts(
         keys.filter((_, index) => isClean(verdicts[index]!)),
@@ -76,16 +80,19 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
 
 interface Measurement {
   readonly verdicts: readonly Verdict[];
+  /** The checks and tests whose results differed between passes. */
   readonly unstable: readonly string[];
+  /** Whether the run must execute its checks one at a time, because concurrent passes gave unreliable results. */
   readonly serial: boolean;
   readonly notes: readonly string[];
-  /** False when the tree's own dependencies could not be installed. */
+  /** False if the tree's own dependencies could not be installed, so that the user's installed packages were used. */
   readonly isOwn: boolean;
 }
 
 /**
- * Runs the checks twice concurrently. The two runs may conflict on a port or slow each other down, so checks that fail or differ
- * are rerun serially.
+ * Runs two passes of the checks concurrently. The passes may conflict on a port or slow each other down, so checks that fail or
+ * differ get a third pass alone. If there was any disagreement, a fourth pass alone follows, and what differs between those two
+ * is unstable.
  */
 async function measure(
   runs: BaselineRuns,
@@ -105,6 +112,7 @@ async function measure(
   if (doubtful.length === 0) return agreed;
 
   const last = specs.indexOf(doubtful.at(-1)!);
+  // Rerun the doubtful checks, and any earlier check that may build something that they need.
   const again = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBuild(spec.command)));
   const before = again.map((spec) => first.verdicts[specs.indexOf(spec)]!);
   const took = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
@@ -143,11 +151,14 @@ function isClean(verdict: Verdict): boolean {
   return verdict.status === 'green' && testsInState(verdict, 'fail').length === 0;
 }
 
-const FAILURE_LINES = 20; // per check; enough to start with, and 256 checks still fit in a record
+const FAILURE_LINES = 20; // per check; enough for a first look, and small enough that the maximum of 256 checks fits in a record
 const FAILURE_LINE_MAX = 200;
 const DETAILED_CHECKS_MAX = 16;
 
-/** Summarises a failing check for the user: its failing tests and findings, or else the last lines of its output. */
+/**
+ * Summarises a failing check for the user: its failing tests and findings, or else the last lines of its output. `at` is the
+ * check's index; from `DETAILED_CHECKS_MAX` on, a check gets only one line.
+ */
 function failureLines(verdict: work.CheckVerdict, at: number): { check: string; lines: string[] }[] {
   if (verdict.status !== 'red' && verdict.status !== 'timed-out') return [];
   const failing = testsInState(verdict, 'fail');
@@ -168,8 +179,9 @@ async function settleBoth<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[
 }
 
 /**
- * Merges two verdicts that disagree into the stricter baseline. The better status and any pass count, but tests that appear in
- * only one run are dropped.
+ * Merges two verdicts of one check that disagree. The result has the better status, and a test counts as passing if it passed in
+ * either verdict, which makes the baseline stricter for later changes. Tests that appear in only one verdict are dropped.
+ * Findings of either verdict are kept.
  */
 function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
   const better = rank(b.status) > rank(a.status) ? b : a;

@@ -17,12 +17,15 @@ export interface Buildable {
 }
 
 const TEST_FILE = /(?:^|\/)(?:tests?|__tests__|spec)\/.*\.[cm]?[jt]sx?$|(?:^|[/._-])(?:test|spec)\.[cm]?[jt]sx?$/;
-/** A package's tests nearly always import it in the same way, and reading a file may cost a process, so only a few are read. */
+/**
+ * The most test files read per package. A package's tests nearly always import the package in the same way, and reading a file
+ * may start a process.
+ */
 const TESTS_READ_MAX = 12;
 
 /**
- * Returns the packages whose build output another package or their own tests import, dependencies first. `top` is the user's
- * working tree.
+ * Returns the packages that must be built, with dependencies first. These are the packages whose build output is imported by
+ * another package or by their own tests. `top` is the user's working tree.
  */
 export async function packagesToBuild<P extends Buildable>(top: string, tree: Tree, packages: readonly P[]): Promise<P[]> {
   const files = new Set(tree.treeFiles);

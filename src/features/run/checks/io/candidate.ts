@@ -1,7 +1,11 @@
 /**
- * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs the checks that the tree defines,
- * the candidate tasks' own checks and those of already landed tasks ("guards"), and compares the verdicts with the baseline. The
- * rules for accepting a change are injected.
+ * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs three groups of checks: the
+ * repository's checks ("shared"), the commands that the candidate's own tasks list (`taskChecks`), and the commands of tasks that
+ * have already landed (`guards`). The shared checks are compared with the baseline, and the others must pass.
+ *
+ * The rule for that comparison, the "landing rule", is injected as `judge`. The class `Judge` applies it, and is unrelated to a
+ * goal's judge. "Unstable" checks and tests are those whose results varied without a change. "Earlier tests" are the versions
+ * that tests had before a landed change edited them; later changes must still pass those versions.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -29,6 +33,7 @@ export interface CheckRules {
   readonly examine?: (accepted: Accepted, io: ActivityIo) => Promise<Examined>;
 }
 
+/** A change that has passed the landing rule. `compared` has each shared check's verdicts before and after the change. */
 export interface Accepted {
   readonly payload: work.CheckPayload;
   readonly compared: readonly Compared[];
@@ -41,6 +46,7 @@ export interface Accepted {
 
 export interface Examined {
   readonly review: readonly work.ReviewReason[];
+  /** The tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
   readonly newTests: readonly string[];
   readonly flaky: readonly string[];
@@ -61,12 +67,14 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
   return async (payload, io) => {
     const baseline = withSpecs(await readVerdicts(io.blobs, payload.baseline), payload.checks);
     const earlier = baseline[0]?.earlier ?? [];
+    // If the run has no checks so far, `firstChecks` looks for any that this change introduces.
     const known = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
     const specs = known.length > 0 ? known : await firstChecks(checks, payload, io);
     const own = taskCheckSpecs(payload);
     let cachedJudge: Judge | null = null;
     const getJudge = (all: readonly work.CheckSpec[]): Judge =>
       (cachedJudge ??= new Judge(payload, baseline, all.filter(isShared), rules.judge));
+    // `before` returns a check's baseline verdict, and `blames` says whether a verdict would count against the change.
     const measured = await runChecks(
       checks,
       payload,
@@ -88,6 +96,8 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       blob: await io.blobs.put(JSON.stringify(verdicts)),
       failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
     });
+    // The tree's dependencies could not be installed. A `broken` manifest rejects the change; otherwise the change is reported as
+    // untested.
     const { problem } = measured;
     if (problem?.kind === 'broken') return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
     if (problem !== null) return { ...(await buildResult([])), untested: problem.detail };
@@ -115,6 +125,7 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       io,
     );
     const review = bounded([...outcome.review, ...(examined?.review ?? [])]);
+    // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
     const next = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
     const isSame =
       isSameBaseline(baseline, next) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
@@ -129,7 +140,9 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
   };
 }
 
-/** Attaches its check spec to each verdict. A baseline that was stored without specs refers to the run's checks. */
+/**
+ * Attaches its check spec to each verdict. If a verdict was stored without its spec, the run's check of the same name is used.
+ */
 function withSpecs(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[]): VerdictWithSpec[] {
   return verdicts.flatMap((verdict) => {
     const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
@@ -139,7 +152,10 @@ function withSpecs(verdicts: readonly Verdict[], checks: readonly work.CheckSpec
 
 const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;
 
-/** Returns the checks of the candidate tasks, then those of landed tasks, with each command only once. */
+/**
+ * Returns the checks of the candidate tasks, then those of landed tasks, with each command only once. `landed` is the id of the
+ * landed task, or null for a candidate's check.
+ */
 function taskCheckSpecs({ taskChecks, guards = [] }: work.CheckPayload): { spec: work.CheckSpec; landed: string | null }[] {
   const landedBy = new Map<string, string | null>(taskChecks.map((command) => [command, null]));
   for (const { command, task } of guards) if (!landedBy.has(command)) landedBy.set(command, task);
@@ -173,7 +189,11 @@ function failedAgain(verdict: Verdict, unstable: readonly string[]): string[] {
   return [check, ...testsInState(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
 }
 
-/** Returns a check's verdict for the next baseline. A failure that was excused as unstable must not be recorded as expected. */
+/**
+ * Returns a check's verdict for the next baseline, or none if the change removes the check. The change was accepted, so a new
+ * failure in it was excused as flaky. Such a failure is recorded as a pass, because otherwise later changes could break that test
+ * unnoticed. The exception is a `persistent` failure: it was unstable in the baseline, and failed in every run on this tree.
+ */
 function nextVerdict({ before, after }: Compared): VerdictWithSpec[] {
   if (after === null) return [];
   const failing = testsInState(after, 'fail');
@@ -185,14 +205,17 @@ function nextVerdict({ before, after }: Compared): VerdictWithSpec[] {
   return [{ ...after, tests, counts: null, ...(excused.length === failing.length ? { status: before.status } : {}) }];
 }
 
-/** Stores the earlier tests in the baseline's first verdict, so that a change that was checked without them is checked again. */
+/**
+ * Stores the earlier tests in the baseline's first verdict. They thereby become part of the baseline, so that a change that was
+ * checked without them is checked again.
+ */
 function withEarlier(verdicts: readonly VerdictWithSpec[], earlier: readonly EarlierTests[]): VerdictWithSpec[] {
   return verdicts.map(({ earlier: _old, ...verdict }, at) =>
     at === 0 && earlier.length > 0 ? { ...verdict, earlier } : verdict,
   );
 }
 
-/** Identifies a scanner result without its position, so that a baseline stays valid when lines only move. */
+/** Identifies a static analysis (SARIF) result without its position, so that a baseline stays valid when lines only move. */
 const resultKey = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
 
 function isSameBaseline(baseline: readonly VerdictWithSpec[], next: readonly VerdictWithSpec[]): boolean {
