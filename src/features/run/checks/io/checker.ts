@@ -21,12 +21,14 @@ import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdic
 import { notRunVerdict, summarizeVerdict, type Verdict } from './verdicts.ts';
 
 export interface CheckActivities {
+  /** The paths within the state directory. */
   readonly places: Places;
   /** Checks out the tree into a new directory that shares nothing writable with the repository. */
   readonly checkout: (tree: string, into: string, io: ActivityIo) => Promise<void>;
   /** The user's environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly passEnv?: readonly string[];
+  /** The extra files and local services that the user lets checks use. */
   readonly access?: work.Access | undefined;
   /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
@@ -46,6 +48,10 @@ export interface TreeOfRun {
   readonly installOnline?: boolean;
 }
 
+/**
+ * The result of running checks in one checkout. `problem` says why the tree's own dependencies could not be installed, or is
+ * null.
+ */
 export interface RunChecks {
   readonly verdicts: readonly Verdict[];
   readonly notes: readonly string[];
@@ -62,13 +68,17 @@ export interface CheckoutStatus {
 export interface Request {
   /** In the order in which they run. */
   readonly checks: readonly work.CheckSpec[];
-  /** If true, auto-detected checks are replaced by those detected in this tree. */
+  /**
+   * If true, the checks that Skein detected from the repository's files are replaced by those detected in this tree. Checks that
+   * the user configured stay.
+   */
   readonly redetect?: boolean;
   /**
-   * Selects the checks whose verdicts are needed (default: all). Any other check runs only if it may build something that these
-   * need.
+   * Selects the checks whose verdicts are needed (default: all). Any other check runs only if it may build something that the
+   * selected checks need.
    */
   readonly wants?: (check: work.CheckSpec) => boolean;
+  /** If true, the request waits for other serial requests to finish. */
   readonly serial: boolean;
   /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
@@ -123,7 +133,11 @@ export class Checks {
     return this.#cache.prune();
   }
 
-  /** Checks a tree with its own dependencies. No checkout is made if all verdicts are cached. */
+  /**
+   * Returns the verdicts of the requested checks on a tree, with the dependencies that this tree declares. Only checks without a
+   * cached verdict are run, together with earlier checks that may build something for them. No checkout is made if all verdicts
+   * are cached.
+   */
   async measure(target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
     const { wants = () => true } = request;
     const conditions = await this.#conditions(target, io);
@@ -135,6 +149,7 @@ export class Checks {
       const kept = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
       return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: kept[index]! })) };
     };
+    // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached.
     let plan: Plan | null = null;
     if (request.redetect === true && request.checks.some(isDetected)) {
       const known = await detections.get(detectionKey);
@@ -161,7 +176,10 @@ export class Checks {
     return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
   }
 
-  /** Runs all checks in order in one fresh checkout. Falls back to the user's packages if the tree's own cannot be installed. */
+  /**
+   * Runs all checks in order in one fresh checkout. If the tree's own dependencies cannot be installed, it uses the packages that
+   * are installed in the user's working tree.
+   */
   async runFresh(
     target: TreeOfRun,
     checks: readonly work.CheckSpec[],
@@ -177,8 +195,8 @@ export class Checks {
   }
 
   /**
-   * Runs a job in a fresh, fully prepared checkout, and then releases it. `inspect` is called first, while it has only the
-   * tracked files.
+   * Runs a job in a fresh checkout, after providing its dependencies and running the `setup` command, and then removes the
+   * checkout. `inspect` is called first, while the checkout has only the tracked files.
    */
   async withCheckout<T>(
     target: TreeOfRun,
@@ -196,7 +214,7 @@ export class Checks {
     // Keep the path short, because tools create sockets in TMPDIR and socket paths are limited to 107 bytes.
     const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
     try {
-      await clear(places, checkoutParent, temp); // remove leftovers of a crashed try with the same key
+      await clear(places, checkoutParent, temp); // remove what a crashed earlier execution of this activity left behind
       mkdirSync(checkoutParent, { recursive: true });
       mkdirSync(temp, { recursive: true, mode: 0o700 });
       const directory = join(realpathSync.native(checkoutParent), 'tree');
@@ -230,7 +248,7 @@ export class Checks {
   /** Hashes everything that a verdict depends on, apart from the check itself. */
   async #conditions(target: TreeOfRun, io: ActivityIo): Promise<string> {
     const passed = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
-    // Cache only success, so that an interrupted query is repeated.
+    // Remember Node's version only if the query succeeds, so that an interrupted query is repeated.
     this.#node ??= this.#nodeVersion(io).catch((error: unknown) => {
       this.#node = null;
       throw error;
@@ -272,6 +290,7 @@ export class Checks {
   }
 }
 
+/** The checks of a request. `rows` has the selected checks, each with its cache key and its cached verdict or null. */
 interface Plan {
   readonly checks: readonly work.CheckSpec[];
   readonly rows: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict | null }[];
@@ -305,7 +324,9 @@ async function runAll(
   return verdicts;
 }
 
-/** Ignores errors. A leftover directory only wastes disk space, and is removed when old runs are pruned. */
+/**
+ * Removes the directories, ignoring errors. A leftover directory only wastes disk space, and is removed when old runs are pruned.
+ */
 async function clear({ trash }: Places, ...directories: readonly string[]): Promise<void> {
   for (const directory of directories) await removeInBackground(directory, trash).catch(() => undefined);
 }

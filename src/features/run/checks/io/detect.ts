@@ -39,6 +39,7 @@ export interface ChecksConfig {
   readonly setup?: string;
 }
 
+/** `unavailable` lists the checks that cannot run here, each with the cause and what to do about it. */
 export interface Detection {
   readonly checks: readonly work.CheckSpec[];
   readonly packageManager: PackageManager | null;
@@ -51,14 +52,15 @@ export const NO_CHECKS = 'no checks found, so changes cannot be verified; name c
 
 /** The default time limit of a check. `minutes:` in skein.yaml sets a longer one. */
 const CHECK_TIMEOUT_MS = 600_000;
-/** The limits of the `RunSpec` contract. */
+/** These limits match the schema in which a run stores its checks (`RunSpec`). */
 const CHECKS_MAX = 256;
 const NAME_MAX = 200;
 const COMMAND_MAX = 4096;
 
 /**
  * Detects the checks in `tree`. `top` is the user's working tree, which is consulted only for untracked things such as installed
- * dependencies.
+ * dependencies. `path` is the PATH on which tools are looked for. A check's `kind` says whether it reports `tests`, or `findings`
+ * such as a linter's messages.
  */
 export async function detectChecks(
   top: string,
@@ -71,6 +73,7 @@ export async function detectChecks(
   const unavailable: Unavailable[] = [];
   const checks: work.CheckSpec[] = [];
   const notRun = new SkippedChecks();
+  // Adds a check under a unique name, unless it is a duplicate or exceeds a limit.
   const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
     if (check.command.length > COMMAND_MAX) {
       unavailable.push({
@@ -90,6 +93,7 @@ export async function detectChecks(
     for (let n = 2; checks.some((other) => other.name === name); n += 1) name = `${check.name.slice(0, NAME_MAX - 6)} (${n})`;
     checks.push({ ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });
   };
+  // Whether the tool is on PATH. If it is not, records the check as unavailable.
   const requireTool = async (tool: string, check: string): Promise<boolean> => {
     if (await onPath(tool, path)) return true;
     if (!unavailable.some((other) => other.check === check && other.cause.startsWith(`${tool} `)))
@@ -195,6 +199,7 @@ export async function detectChecks(
     });
     notes.push(...notRun.notes());
   }
+  // Generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
   if (checks.length === 0 && unavailable.length === 0) notes.push(NO_CHECKS);
@@ -207,7 +212,7 @@ export async function detectChecks(
   async function javaChecks(): Promise<void> {
     const maven = projectRoots(files, ['pom.xml']);
     for (const directory of maven) {
-      // Use the wrapper only if it has already downloaded Maven, which it would otherwise try to do.
+      // Use Maven's wrapper script `mvnw` only if it has already downloaded Maven. Otherwise it would try to use the network.
       const isWrapped = files.has(pathInDirectory(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
       const name = checkLabel(directory, 'mvn test');
       if (isWrapped || (await requireTool('mvn', name)))
@@ -249,7 +254,10 @@ export async function detectChecks(
     });
   }
 
-  /** Adds make and just targets only for kinds of check that are still missing, since they usually wrap the same commands. */
+  /**
+   * Adds make and just targets only for kinds of check that are still missing, since such targets usually wrap commands that were
+   * already detected.
+   */
   async function targetChecks(): Promise<void> {
     for (const [file, tool] of [
       ['GNUmakefile', 'make'],

@@ -8,7 +8,11 @@ import { readTree } from '../../workspace/io/repository/read-tree.ts';
 import type { Checks } from './checker.ts';
 import { redetectChecks } from './redetect.ts';
 
-/** Returns none if the tree before the change already had detectable checks, since the user must then have disabled them. */
+/**
+ * Returns the checks that the candidate change introduces. It looks only if the candidate is a `single` change that touches
+ * tests, checks or dependencies (`altersChecks`). Returns none if the tree before the change already had detectable checks, since
+ * the user must then have disabled them.
+ */
 export async function firstChecks(checks: Checks, payload: work.CheckPayload, io: ActivityIo): Promise<work.CheckSpec[]> {
   const { repository, single } = payload;
   if (single?.altersChecks !== true) return [];

@@ -1,6 +1,9 @@
 /**
  * Detects checks beyond the usual script names and test runners: other package scripts and the commands in CI workflows. Only
  * recognised checks are added. A command that looks like a check but is not added is reported with the reason.
+ *
+ * A `Step` is one command of a CI workflow. Its `obstacle` says why it cannot run outside CI, or is '' if no reason is known. A
+ * check's `kind` is `tests`, or `findings` for linters and type checkers.
  */
 import { posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -17,6 +20,7 @@ import {
 import type { Tree } from './tree.ts';
 import { type Step, workflowSteps } from './workflows.ts';
 
+/** A JavaScript package. `member` is true if it belongs to the workspace of the root package. */
 interface Scripts {
   readonly directory: string;
   readonly scripts: Readonly<Record<string, string>>;
@@ -67,7 +71,8 @@ export class SkippedChecks {
 
 export async function addFurtherChecks<P extends Scripts>(context: DetectionContext<P>): Promise<void> {
   const steps = await workflowSteps(context.tree, context.notes);
-  // Add scripts before workflow commands, so that a workflow affects which scripts run but not their names.
+  // Add package scripts before workflow commands. A script that a workflow calls then becomes a check under the script's own
+  // name, not under the workflow's command line.
   for (const one of context.packages) {
     const inCi = new Set(
       steps.flatMap((step) => (step.directory === one.directory && step.obstacle === '' ? invokedScript(step, one) : [])),
@@ -78,6 +83,8 @@ export async function addFurtherChecks<P extends Scripts>(context: DetectionCont
     for (const script of candidates.toSorted((a, b) => size(a) - size(b))) considerScript(context, one, script, inCi.has(script));
   }
   const seen = new Set<string>();
+  // Now the workflow commands that call no package script. Steps without an obstacle come first, so that they win over
+  // duplicates.
   for (const step of steps.toSorted((a, b) => Number(a.obstacle !== '') - Number(b.obstacle !== ''))) {
     const one = context.packages.find(({ directory }) => directory === step.directory);
     if (one !== undefined && invokedScript(step, one).length > 0) continue;
@@ -113,6 +120,7 @@ function purposeFromName(name: string): Purpose | null {
   return has('tests?|specs?|unit|e2e') ? 'tests' : has('check|verify|validate') ? 'lint' : null;
 }
 
+/** Returns the name of the package script that the step runs, as a list of one, or an empty list. */
 function invokedScript({ command }: Step, { scripts }: Scripts): string[] {
   const name =
     /^(?:(?:npm|pnpm|yarn|bun) (?:run(?:-script)? )?|node --run )(?:-s |--silent |--if-present )?([\w:./-]+)(?: --if-present)?$/.exec(
@@ -121,14 +129,17 @@ function invokedScript({ command }: Step, { scripts }: Scripts): string[] {
   return name !== undefined && Object.hasOwn(scripts, name) && !/^\w+ (?:ci|install|publish|pack)$/.test(command) ? [name] : [];
 }
 
+/** Adds a package script as a check, records why it is not run, or ignores it if it does not look like a check. */
 function considerScript<P extends Scripts>(context: DetectionContext<P>, one: P, script: string, isInCi: boolean): void {
   if (context.runs(one, script)) return;
   const commands = expandScript(script, one.scripts, one.directory).parts.map(({ command }) => command);
   const areLinters = commands.length > 0 && commands.every(isLinter);
   const purpose = purposeFromName(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
-  // In a workspace, the root's scripts are assumed to cover the members.
+  // In a workspace, the root's scripts are assumed to cover the members. The exception is a member's type check for which the
+  // root has no script of the same name.
   const root = context.packages.find(({ directory }) => directory === '');
   if (purpose === null || (one.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
+  // Whether a check of this kind already comes from a script with a standard name: `test`, `check` or `lint`.
   const hasUsual = (kind: string): boolean =>
     context.checks.some(
       (check) =>
@@ -179,6 +190,7 @@ function withoutLauncher(command: string): string {
     );
 }
 
+/** Adds a workflow command as a check, records why it is not run, or ignores it if it does not look like a check. */
 async function considerCommand<P extends Scripts>(context: DetectionContext<P>, step: Step): Promise<void> {
   const { command, directory } = step;
   const argv = programArgs(command);
@@ -214,7 +226,8 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
   else if (sameDirectory.some((check) => tool(check.command) === tool(command))) reason ||= 'another check runs the same tool';
   else if (wrapped?.isFile !== true && !(await context.isInstalled(needed, directory))) reason ||= 'not installed';
   if (reason !== '') context.notRun.add(name, reason);
-  // Include the tool in `source`, so that a step that replaces another counts as a new check rather than a regression.
+  // `source` identifies a check across changes to the workflow. It includes the tool, so that a step that is changed to run
+  // another tool counts as a new check, and not as a regression of the old check.
   else
     context.add({
       name,
@@ -226,7 +239,10 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
     });
 }
 
-/** If the command runs a repository script or Makefile target whose name suggests a check, returns its purpose and text. */
+/**
+ * If the command runs a repository script or Makefile target whose name suggests a check, returns its purpose and text. `isFile`
+ * is true for a script and false for a target.
+ */
 async function wrappedScript(
   argv: readonly string[],
   directory: string,
