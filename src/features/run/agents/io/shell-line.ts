@@ -136,6 +136,8 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
         }));
         return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, dashed, true)];
       }
+      // Find a program that would run the value as code: `ssh`, whose arguments a remote shell parses, or an interpreter whose
+      // source text contains the placeholder.
       const runBy =
         findProgram(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (inlineCodeInterpreter(before) ?? stdinReader);
       return placeholders.map((atom) => expand(atom, runBy));
