@@ -1,6 +1,9 @@
 /**
- * Reduces the cost of landed tasks' checks ("guards"), all of which run again for every later change. Starting a sandbox costs
- * far more than a `grep` or `test`, so such commands share one, and the passing checks are reported as a single verdict.
+ * Reduces the cost of "guards". A task can have a check command of its own. Once the task has landed, that command becomes a
+ * guard, which runs again for every later change.
+ *
+ * Starting a sandbox costs far more than a `grep` or `test`, so such commands are joined into one shell line. The guards that
+ * pass are reported as a single verdict.
  */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -12,7 +15,7 @@ type Guard = NonNullable<work.CheckPayload['guards']>[number];
 
 /** Up to this many guards are run and reported individually. */
 const SEPARATE_MAX = 4;
-/** Linux allows 128 KiB in one argument, and a character takes up to three bytes. */
+/** The maximum length of a group's shell line. Linux allows 128 KiB in one argument, and a character takes up to three bytes. */
 const LINE_LENGTH_MAX = 32 * 1024;
 /** The prefix that the check activity gives to the name of a landed task's check. */
 const PREFIX = 'check of task ';
@@ -27,7 +30,8 @@ export function groupingLandedChecks(check: Check): Check {
   return async (payload, io) => {
     const { guards = [], single } = payload;
     if (guards.length <= SEPARATE_MAX) return check(payload, io);
-    // Do not group if the change alters the checks, because each is then compared with its previous version.
+    // Do not group if the change edits how the checks run (`altersChecks`), because each check is then compared with its previous
+    // version.
     let result = await check(single?.altersChecks === true ? payload : { ...payload, guards: groupGuards(guards) }, io);
     const failed = result.verdicts.some(
       ({ check: name, status }) => name.startsWith(PREFIX + GROUP_TASK_ID) && status !== 'green',
@@ -37,7 +41,10 @@ export function groupingLandedChecks(check: Check): Check {
   };
 }
 
-/** Groups only adjacent checks, because a check may inspect what the previous one built. */
+/**
+ * Joins adjacent guards that only read files into one guard. The order is kept, because a guard may inspect what the previous one
+ * built.
+ */
 function groupGuards(guards: readonly Guard[]): Guard[] {
   const groups: { members: Guard[]; line: string | null }[] = [];
   for (const guard of guards) {

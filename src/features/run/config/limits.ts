@@ -1,6 +1,7 @@
 /**
- * Parses the resource limits of a run, of each attempt and of each agent, from `--limit each.memory=4G` and from `limits:` in
- * skein.yaml. Amounts are numbers with an optional k, M or G suffix, and money is in USD.
+ * Parses resource limits from flags such as `--limit each.memory=4G` and from `limits:` in skein.yaml. A limit's target is `run`
+ * for the whole run, `each` for every single attempt, or the name of an agent. The parsed limits are called allowances. Amounts
+ * are numbers with an optional k, M or G suffix, and money is in USD.
  */
 import type { Static, TSchema } from 'typebox';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
@@ -125,7 +126,10 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
   return { ok: true, value: { all: allowance('run'), each: allowance('each'), agents } };
 }
 
-/** Converts an amount such as `4G` to an integer. `unit` is the number of stored units per written one, such as 1e6 for USD. */
+/**
+ * Converts an amount such as `4G` to an integer. `unit` converts it to the stored unit. For example, it is 1e6 for money, which
+ * is stored in millionths of a USD.
+ */
 function parseAmount(amount: number | string, unit = 1): number {
   const text = String(amount);
   const scale = { k: 1e3, M: 1e6, G: 1e9 }[text.at(-1)!] ?? 1;

@@ -16,6 +16,7 @@ import { type Overrides, usage } from './overrides.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from './skein-file.ts';
 import { parseScreeningOptions } from './screening.ts';
 
+/** A setting's value, and where it came from. */
 export interface Sourced<T> {
   readonly value: T;
   readonly from: Origin;
@@ -28,12 +29,17 @@ export interface Settings {
   /** In millionths of a USD. */
   readonly costMax: Sourced<number | null>;
   readonly costDayMax: Sourced<number | null>;
+  /** The resource limits of the run, of each attempt and of each agent, from `--limit` and the file. */
   readonly allowances: Allowances;
   readonly failOnOpen: boolean;
 }
 
 type Env = Readonly<Record<string, string | undefined>>;
 
+/**
+ * How to parse one numeric limit. `whole` requires an integer. `min` and `max` are in the unit that the user writes, and `scale`
+ * converts that to the stored unit, such as minutes to milliseconds.
+ */
 interface Limit {
   readonly flag: string;
   readonly whole: boolean;
@@ -109,6 +115,7 @@ function example(limit: Limit): string {
   return limit.flag.startsWith('max-cost') ? '2.50' : limit.flag === 'max-minutes' ? '10' : '4';
 }
 
+/** Validates the remaining flags and builds the request. `settings` is the result of `resolveSettings`. */
 export function buildRunRequest(
   cwd: string,
   flags: Overrides,
@@ -128,6 +135,7 @@ export function buildRunRequest(
   });
   for (const spec of asked.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
   const reviewer = flags.text('reviewer');
+  // The senior is the agent to which the other agents' tasks are escalated.
   const senior = flags.text('senior');
   const strategy = flags.text('routing') ?? file.routing;
   const routing = ROUTING_STRATEGIES.find((name) => name === strategy);
@@ -193,6 +201,7 @@ export function buildRunRequest(
   };
 }
 
+/** Parses `--read-as`, which selects how a task list is interpreted. */
 export function parseReadAs(flags: Overrides): Outcome<readonly TaskReading[]> {
   const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
   const wrong = named.find((name) => !READINGS.some((reading) => reading === name));
@@ -200,6 +209,7 @@ export function parseReadAs(flags: Overrides): Outcome<readonly TaskReading[]> {
   return { ok: true, value: READINGS.filter((reading) => named.includes(reading)) };
 }
 
+/** Parses `--allow` and the file's `allow:`, which list the kinds of change that may land without review. */
 function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
   const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
   const wrong = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
@@ -241,6 +251,10 @@ export function definedAgents({ agents = {} }: SkeinFile): AgentChoice[] {
   return Object.entries(agents).map(([name, entry]) => agentChoice(name, name, entry, {}, null));
 }
 
+/**
+ * Describes one agent of the request. `spec` is its `--agent` value, and `entry` is its definition in `skein.yaml`, if it has
+ * one.
+ */
 function agentChoice(
   name: string,
   spec: string,

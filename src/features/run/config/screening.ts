@@ -1,6 +1,7 @@
 /**
- * Reads the settings for screening changes from the command line and `skein.yaml`: `quarantine` (review an agent's first
- * changes), `hold` (the flags that require review) and `regenerate` (the command for derived files).
+ * Reads the settings for screening changes from the command line and `skein.yaml`: `quarantine` (how many of an agent's first
+ * changes need review), `hold` (which screening flags require review) and `regenerate` (the command that rebuilds generated
+ * files). The `flags` parameter holds the command-line options, while `FLAG_KINDS` lists the screening flags.
  */
 import type { RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';

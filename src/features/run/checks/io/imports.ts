@@ -30,7 +30,7 @@ export function scanImports(text: string): FileImports {
 function importsIn(tokens: readonly Lexeme[]): FileImports {
   const imports: Import[] = [];
   let computed = false;
-  /** How far the last search for `from` got. Later searches start there, so no token is scanned twice. */
+  /** The token index that the last search for `from` reached. Later searches start there, so no token is scanned twice. */
   let scanned = 0;
   const at = (i: number): string => tokens[i]?.text ?? '';
   const isMark = (i: number, mark: string): boolean => tokens[i]?.kind === 'punctuator' && at(i) === mark;
@@ -52,6 +52,7 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
   }
   return { imports: unique(imports), computed };
 
+  // Records an import without its `?query` or `#fragment`. A leading `#` marks a subpath import and is kept.
   function add(specifier: string, kind: Import['kind']): void {
     imports.push({
       specifier: specifier.replace(/[?#].*$/, (tail) => (specifier.startsWith('#') ? tail : '')) || specifier,
@@ -66,15 +67,18 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
     return false;
   }
 
+  // Records token `i` as an import if it is a string that makes up a whole call argument. Returns whether it was recorded.
   function literal(i: number, kind: Import['kind']): boolean {
     if (tokens[i]?.kind !== 'string' || !(isMark(i + 1, ')') || isMark(i + 1, ','))) return false;
     add(at(i), kind);
     return true;
   }
 
+  // Handles `require(...)` and `import(...)`. `open` is the index of the opening parenthesis.
   function call(open: number, kind: Import['kind']): void {
     if (literal(open + 1, kind) || isMark(open + 1, ')')) return;
-    // `require(path.join(__dirname, 'x'))` is handled by the `join` rule. Any other expression is computed.
+    // A path built from `__dirname`, as in `require(path.join(__dirname, 'x'))`, is recorded by `joinCall`. Any other expression
+    // counts as a computed specifier.
     const joins = tokens.slice(open + 1, open + 8).some((one) => one.text === '__dirname');
     if (!joins) computed = true;
   }
@@ -106,7 +110,7 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
   }
 }
 
-/** Keeps one entry per specifier, with its strongest kind. */
+/** Keeps one entry per specifier. If a specifier occurs with several kinds, the kind that comes first in `order` wins. */
 function unique(imports: readonly Import[]): Import[] {
   const order = { load: 0, lazy: 1, type: 2, path: 3 };
   const best = new Map<string, Import>();

@@ -1,6 +1,10 @@
 /**
  * Compares a candidate change's check verdicts with the baseline, and classifies the differences as violations, which reject the
  * change, or as reasons for review.
+ *
+ * A check or test is "unstable" if its results differed between two runs of the baseline. A check is "unusable" if its result
+ * cannot show whether a change made things worse, for example because it cannot start. `mends` names the failing checks that the
+ * change is required to fix.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './redetect.ts';
@@ -9,6 +13,7 @@ import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
 import { verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
 import type { VerdictWithSpec } from './verdicts.ts';
 
+/** Returns the ways in which the `candidate` verdicts are worse than the `baseline`, or fail to fix a check in `mends`. */
 export type LandingRule = (
   baseline: readonly work.CheckVerdict[],
   candidate: readonly work.CheckVerdict[],
@@ -21,7 +26,7 @@ export type LandingRule = (
  * removes it.
  */
 export interface Compared {
-  /** `check` is the check's current name, while `spec` keeps the earlier name. */
+  /** If the change renames the check, `before.check` is the new name, while `before.spec` keeps the earlier name. */
   readonly before: VerdictWithSpec | null;
   readonly after: VerdictWithSpec | null;
 }
@@ -35,16 +40,19 @@ export interface Outcome {
 }
 
 /**
- * Applies the landing rule to the run's checks, tracking those that the change renames, adds or removes. `mends` names the
- * failing checks that the change is required to fix.
+ * Applies the landing rule to the run's checks, tracking those that the change renames, adds or removes. The constructor's `now`
+ * lists the checks as the changed tree defines them, and `successors` maps each earlier check name to one of those.
  */
 export class Judge {
+  /** The unstable checks and tests (`check: test`), under the checks' current names. */
   readonly unstable: readonly string[];
   readonly #baseline: readonly VerdictWithSpec[];
   readonly #rule: LandingRule;
+  /** The baseline verdicts, by the check's current name. */
   readonly #before = new Map<string, VerdictWithSpec>();
   readonly #removed: VerdictWithSpec[] = [];
   readonly #mends: ReadonlySet<string>;
+  /** The checks that were already unusable before this change. */
   readonly #unusable: ReadonlySet<string>;
 
   constructor(
@@ -79,11 +87,13 @@ export class Judge {
     return this.#before.get(check);
   }
 
+  /** Whether the verdict counts against the change: it is worse than the baseline, or it is the failure of a new check. */
   blames(verdict: Verdict): boolean {
     const before = this.#before.get(verdict.check);
     return before === undefined ? verdict.status !== 'green' : this.#regressions(before, verdict).length > 0;
   }
 
+  /** Compares each of the candidate's verdicts with its baseline. `diagnosis` determines whether a check is unusable, and why. */
   async decide(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<Outcome> {
     const violations: work.Violation[] = [];
     const review: work.ReviewReason[] = [];
@@ -92,6 +102,7 @@ export class Judge {
       const { check } = after;
       const before = this.#before.get(check);
       const wasUnusable = this.#unusable.has(check);
+      // Skip an optional check that is ignored ("set aside") because of how it failed in the baseline.
       if (before !== undefined && isSetAside(before) && !wasUnusable && !this.#mends.has(check)) continue;
       const found = before === undefined ? this.#addedCheckViolations(after) : this.#regressions(before, after);
       const differs = before === undefined || verdictDifferences([before], [after]).length > 0;
@@ -99,7 +110,8 @@ export class Judge {
       const problem = (wasUnusable || differs) && !isExcused ? await diagnosis.diagnose(after, after.spec) : null;
       const isNew =
         problem !== null && !wasUnusable && (before === undefined || (await diagnosis.diagnose(before, before.spec)) === null);
-      // New tests that need something that the sandbox withholds may pass for the user, so they are not violations.
+      // If only new tests fail, and the cause is Skein's environment (such as the sandbox) rather than the code, the tests may
+      // pass for the user. Such a change goes to review instead of being rejected.
       const isBlocked = isNew && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
       if (!isBlocked) violations.push(...found);
       if (problem !== null && (wasUnusable || isNew)) {
@@ -156,6 +168,7 @@ export class Judge {
     return [{ rule: 'green-turned-red', detail: `${after.check}: ${after.cause}` }];
   }
 
+  /** Whether every test that passed in the baseline still passes. True for a new check. */
   #onlyNewTestsFail(before: VerdictWithSpec | undefined, after: Verdict): boolean {
     if (before === undefined) return true;
     const passed = testsInState(before, 'pass');

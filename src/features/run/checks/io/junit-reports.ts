@@ -8,6 +8,7 @@ import { watchFiles } from './written-files.ts';
 /** Reports contain every test's output. A larger one would not fit in memory together with its parsed form. */
 const REPORT_BYTES_MAX = 128 * 1024 * 1024;
 
+/** Where Maven and Gradle write their reports by default, each with the build file that identifies the tool. */
 const CONVENTIONS: readonly (readonly [buildFile: RegExp, reports: string])[] = [
   [/^pom\.xml$/, '**/target/{surefire,failsafe}-reports/TEST-*.xml'],
   [/^(?:build|settings)\.gradle(?:\.kts)?$/, '**/build/test-results/**/*.xml'],
@@ -42,6 +43,7 @@ export async function watchReports(spec: work.CheckSpec, clone: string): Promise
 async function conventionalPatterns(spec: work.CheckSpec, directory: string): Promise<string[]> {
   if (spec.kind !== 'tests') return [];
   const names = await readdir(directory).catch((): string[] => []);
+  // The command may name Maven or Gradle even if the build file is not in this directory.
   const below = /\bmvnw?\b/.test(spec.command) ? ['pom.xml'] : /\bgradlew?\b/.test(spec.command) ? ['build.gradle'] : [];
   return CONVENTIONS.flatMap(([file, reports]) => ([...names, ...below].some((name) => file.test(name)) ? [reports] : []));
 }

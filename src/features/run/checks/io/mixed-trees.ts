@@ -27,6 +27,7 @@ export interface ChangedFile {
 /** A larger file is not read as text, and can only be included or left out as a whole. Hand-written files are far smaller. */
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 
+/** Reads and builds git trees with plumbing commands, without a working tree. */
 export class TreeEditor {
   readonly #io: GitIo;
   readonly #git: GitOptions;
@@ -64,6 +65,7 @@ export class TreeEditor {
 
   /** Loads many files with one git process, so that `text` can return them. */
   async load(versions: readonly (FileVersion | null | undefined)[]): Promise<void> {
+    // Git modes that start with 100 are regular files, as opposed to links and submodules.
     const regular = versions.flatMap((version) => (version?.mode.startsWith('100') === true ? [version.sha] : []));
     const wanted = [...new Set(regular)].filter((sha) => !this.#texts.has(sha));
     if (wanted.length === 0) return;

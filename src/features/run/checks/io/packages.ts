@@ -12,13 +12,15 @@ export interface PackageManager {
   readonly version: string;
   /** How it was determined: a lock file, the `packageManager` field, or `package.json` for the default. */
   readonly source: string;
+  /** Whether the package manager is on the PATH. */
   readonly found: boolean;
 }
 
 export interface Package extends Buildable {
   readonly needsInstall: boolean;
+  /** The `packageManager` field of package.json, or ''. */
   readonly packageManager: string;
-  /** Whether it is a member of the root workspace, which then has its installed packages and lock file. */
+  /** Whether the package is a member of the root workspace. A member uses the root's installed packages and lock file. */
   readonly member: boolean;
 }
 
@@ -53,6 +55,8 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
   const isMember = (directory: string): boolean =>
     globs.some((glob) => !glob.startsWith('!') && matches(glob, directory)) &&
     !globs.some((glob) => glob.startsWith('!') && matches(glob.slice(1), directory));
+  // Choose workspace members and packages with their own lock file. Without a root package, also choose every package in the top
+  // two directory levels.
   const chosen = others.filter(
     (directory) =>
       isMember(directory) ||

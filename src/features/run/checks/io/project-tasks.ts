@@ -39,6 +39,7 @@ export async function taskCommands(command: string, directory: string, tree: Tre
   return commands.length === 0 ? null : commands;
 }
 
+/** Returns the `[tool]` table of a pyproject.toml, or an empty table. */
 async function readTools(text: string | null): Promise<Readonly<Record<string, unknown>>> {
   try {
     return table((await import('smol-toml')).parse(text ?? '').tool);
@@ -59,6 +60,7 @@ function poeTask(task: unknown, unvisited: Map<string, unknown>): string[] {
   return poeTask(next, unvisited);
 }
 
+/** Maps the name of each `[testenv:name]` section of a tox.ini to its commands. */
 function toxEnvironments(ini: string): Map<string, string[]> {
   const found = new Map<string, string[]>();
   for (const section of ini.replaceAll('\r', '').split(/^(?=\[)/m)) {

@@ -10,6 +10,7 @@ import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 import { WORKFLOW } from './workflows.ts';
 
+/** `SCRIPT`, `OTHER` and the imported `WORKFLOW` match a check's `source`, which says where the check was found. */
 const SCRIPT = /(?:^|\/)package\.json scripts\./;
 const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
@@ -57,7 +58,10 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
   };
 }
 
-/** Matching keys, from strict to loose: the same check, a renamed script, a replaced part of a script, and both. */
+/**
+ * The keys by which an earlier check is matched with a later one, tried from strict to loose. They match an unchanged check, a
+ * renamed script, a script in which a command was replaced, and finally a script that was both renamed and edited.
+ */
 const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
   ({ name, command }) => `${name}\0${command}`,
   ({ command, directory }) => `${command}\0${directory}`,

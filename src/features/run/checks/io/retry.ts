@@ -1,6 +1,8 @@
 /**
  * Reruns failing checks to separate real failures from flaky ones. A failure that would count against a change is first repeated
  * in a fresh checkout, and only stable results are cached.
+ *
+ * `Checks.measure` (checker.ts) runs the checks that a request's `wants` selects. With `again` set, it ignores cached verdicts.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -13,15 +15,21 @@ export interface RetryRequest extends Request {
   /** Whether this verdict would count against the change. `checks` lists all checks of the tree. */
   readonly blames: (verdict: Verdict, checks: readonly work.CheckSpec[]) => boolean;
   /**
-   * Returns the verdict to compare a check with. An unstable test that passed there but fails now is rerun, up to
+   * Returns the check's verdict from before the change. An unstable test that passed in that verdict but fails now is run up to
    * `UNSTABLE_RUNS_MAX` times.
    */
   readonly before?: (check: string, checks: readonly work.CheckSpec[]) => Verdict | undefined;
 }
 
-/** The second retry is used only if the first one failed in different tests than the original run. */
+/**
+ * How often a failure that counts against a change is retried. The second retry is used only if the first one failed in different
+ * tests than the original run.
+ */
 const RETRIES_MAX = 2;
-/** A test that fails half the time fails five runs in a row for only 3 % of changes. */
+/**
+ * The most executions of a check with an unstable test. A test that fails half the time fails five in a row for only 3 % of
+ * changes.
+ */
 export const UNSTABLE_RUNS_MAX = 5;
 
 /**
@@ -65,7 +73,10 @@ export async function runChecks(checks: Checks, target: TreeOfRun, request: Retr
   return { ...first, results };
 }
 
-/** Runs the checks, repeating any whose cached failure came from another run, since its cause may have been transient. */
+/**
+ * Runs the checks, or takes their verdicts from the cache. A cached failure from a Skein run other than `target.run` is executed
+ * again, since its cause may have been transient.
+ */
 async function measureForRun(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
   const found = await checks.measure(target, request, io);
   const isCachedFailure = ({ cached, status }: Verdict): boolean => cached && status !== 'green';
@@ -96,7 +107,10 @@ function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
   return spec.kind === 'tests' ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause) : verdict.findings.length === 0;
 }
 
-/** Returns the last verdict, marked `flaky` or `confirmed` according to the earlier runs. */
+/**
+ * Combines several executions of one check into the last verdict. `flaky` is set if a test, or the whole check, both failed and
+ * passed. Otherwise the failure is marked `confirmed`.
+ */
 function combineRuns(runs: readonly Verdict[]): Verdict {
   const last = runs.at(-1)!;
   if (runs.length === 1) return last;

@@ -36,6 +36,7 @@ export interface RunCheckOptions {
   readonly sandbox: Sandbox['mode'];
   /** The user's environment. */
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** The names of additional variables of `env` that the check receives. */
   readonly passEnv: readonly string[];
   readonly signal: AbortSignal;
   /** False for checks. True for the user's `setup` command, which may download. */
@@ -59,6 +60,10 @@ export function missingProgram({ status, cause }: work.CheckVerdict): string | n
   return /^\S+$/.test(name) ? name : null;
 }
 
+/**
+ * Runs the check and builds its verdict from the output and from any JUnit or SARIF report. A failed verdict also gets `clues`:
+ * the output lines that may indicate a cause outside the code, such as a refused connection.
+ */
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
   const newReports = await watchReports(spec, checkout.directory);
   const newScan = await watchSarif(spec, checkout);
@@ -103,6 +108,7 @@ export async function runInCheckout(
     bins: language.bins,
     extra: { ...language.extra, ...checkout.dependencies?.env },
   });
+  // An editable Python install (`pip install -e`) points to the user's working tree. The hook redirects its imports to the clone.
   const hook = language.editableSites.length > 0 ? await editableHook(checkout.directory, checkout.source, checkout.temp) : null;
   if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
   const sites = options.sandbox === 'full' ? language.editableSites : [];
@@ -194,7 +200,10 @@ export async function deriveVerdict(
   return withStatus('red', crash || describeFailures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
 }
 
-/** Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. */
+/**
+ * Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. `named` is true if the output
+ * names tests, which shows that it ran.
+ */
 async function findStartFailure(
   spec: Pick<work.CheckSpec, 'kind' | 'directory'>,
   exitCode: number | null,
@@ -271,6 +280,7 @@ async function isPackageInstalled(clone: string, directory: string, name: string
   }
 }
 
+/** How many failing tests `describeFailures` names. */
 const FAILURES_NAMED = 2;
 
 /**

@@ -12,6 +12,7 @@ export type Cause = Omit<work.UnusableCheck, 'check'>;
 export interface CheckEnvironment {
   readonly repository: string;
   readonly sandbox: work.RunSpec['sandbox'];
+  /** The paths, files and services that the user has allowed in the sandbox. */
   readonly access: work.Access | undefined;
   /** Environment variables that the user has but checks do not receive. */
   readonly withheld: readonly string[];
@@ -49,7 +50,10 @@ export function extractClues(output: string): string[] {
   return unique.length <= CLUES_MAX ? unique : [...unique.slice(0, CLUES_MAX / 2), ...unique.slice(-CLUES_MAX / 2)];
 }
 
-/** Returns null if nothing indicates that Skein's environment is the cause. */
+/**
+ * Tries each diagnosis in turn, and returns the first cause found. Returns null if nothing indicates that Skein's environment is
+ * the cause.
+ */
 export async function causeOutsideCode(clues: readonly string[], environment: CheckEnvironment): Promise<Cause | null> {
   if (clues.length === 0) return null;
   for (const find of [localService, readOnlyPath, submodule, ignoredFile, hiddenFile, variable, network]) {
@@ -59,6 +63,7 @@ export async function causeOutsideCode(clues: readonly string[], environment: Ch
   return null;
 }
 
+/** Detects a failed connection to a Unix socket or a port on which a service of this machine is listening. */
 async function localService(clues: readonly string[], { sandbox, access: granted }: CheckEnvironment): Promise<Cause | null> {
   if (sandbox === 'none') return null;
   const isGranted = (service: string): boolean => granted?.services.some((one) => one.replace(/^.*:/, '') === service) ?? false;
@@ -75,7 +80,8 @@ async function localService(clues: readonly string[], { sandbox, access: granted
   const named = [...refused.matchAll(/(?:(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1\]?)(?::|', )|\bport[ =])(\d{2,5})\b/gi)];
   const port = named.find((match) => listening.includes(match[1]!))?.[1];
   if (port !== undefined) return serviceCause(port, `the service on port ${port} of this machine`);
-  // Python's socket errors do not include the address.
+  // Python's socket errors do not include the address, so suggest the listening ports, except those of SSH, DNS and CUPS. Error
+  // 111 is ECONNREFUSED.
   const candidates = listening.filter((one) => !/^(?:22|53|631)$/.test(one));
   if (named.length > 0 || candidates.length === 0 || !/\[Errno 111\]|os error 111/.test(refused)) return null;
   return serviceCause('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
@@ -116,6 +122,7 @@ function readOnlyPath(clues: readonly string[], { sandbox }: CheckEnvironment): 
   };
 }
 
+/** Detects a missing file in a submodule that the user has checked out. */
 async function submodule(clues: readonly string[], { repository }: CheckEnvironment): Promise<Cause | null> {
   const modules = await readFile(join(repository, '.gitmodules'), 'utf8').catch(() => '');
   for (const [, path = ''] of modules.matchAll(/^\s*path\s*=\s*(.+?)\s*$/gm)) {
@@ -129,6 +136,7 @@ async function submodule(clues: readonly string[], { repository }: CheckEnvironm
   return null;
 }
 
+/** Detects a missing file that exists in the user's tree but is ignored by git, and so is absent from a fresh checkout. */
 async function ignoredFile(clues: readonly string[], { ignored }: CheckEnvironment): Promise<Cause | null> {
   const missing = clues.filter((line) => MISSING.test(line));
   if (missing.length === 0) return null;
@@ -177,6 +185,7 @@ async function hiddenFile(clues: readonly string[], { sandbox }: CheckEnvironmen
   return null;
 }
 
+/** Detects an unset variable that the user's environment or a git-ignored `.env` file defines. */
 async function variable(clues: readonly string[], { withheld, ignored, repository }: CheckEnvironment): Promise<Cause | null> {
   const named = new Set(
     clues.flatMap((line) => (UNSET.test(line) ? (line.match(/\b[A-Z][A-Z0-9]*_[A-Z0-9_]+\b|\bPG[A-Z]+\b/g) ?? []) : [])),

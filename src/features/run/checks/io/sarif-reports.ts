@@ -12,6 +12,9 @@ import { readSarif, SARIF_LEVELS, type SarifResult } from './parse/sarif.ts';
 import { plain, relative as withoutDirectories } from './parse/text.ts';
 import { watchFiles } from './written-files.ts';
 
+/**
+ * The results of a check's SARIF reports, divided into `results` and `suppressed`, or the reason why the reports cannot be used.
+ */
 export type Scan =
   | { readonly problem: string }
   | (NonNullable<work.CheckVerdict['sarif']> & {
@@ -68,7 +71,10 @@ export async function watchSarif(
   };
 }
 
-/** Combines the scan with `verdict`, which was derived from the exit code and output alone. */
+/**
+ * Combines the scan with `verdict`, which was derived from the exit code and output alone. A usable report decides the status:
+ * the check passes if there are no results and no failed tests. An unusable report makes the check `unavailable`.
+ */
 export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerdict {
   if (verdict.exitCode === null || verdict.status === 'timed-out') return verdict;
   const unavailable = (cause: string): work.CheckVerdict => ({
@@ -104,6 +110,10 @@ function formatResult({ path, text }: work.ScannerResult, line: string): string 
   return path === '' ? text : `${path}${line}: ${text}`;
 }
 
+/**
+ * Keeps the results at or above the check's `sarifLevel`. Each gets `code`, a hash of its source line without whitespace, which
+ * stays the same when the line moves.
+ */
 async function buildScan(found: readonly SarifResult[], spec: work.CheckSpec, paths: CheckoutPaths): Promise<Scan> {
   const lowest = SARIF_LEVELS.indexOf(spec.sarifLevel ?? 'warning');
   const counted = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);

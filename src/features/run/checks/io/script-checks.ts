@@ -1,4 +1,7 @@
-/** Turns the scripts of JavaScript packages into checks. */
+/**
+ * Turns the scripts of JavaScript packages into checks. `expandScript` (script.ts) splits a script such as `a && b` into its
+ * commands, called parts, and each part becomes a check of its own.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Package, PackageManager } from './packages.ts';
 import { pathInDirectory, checkLabel, PACKAGES_MAX } from './projects.ts';
@@ -14,7 +17,10 @@ import {
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
-/** Script names in the order in which they run. From each row, the first name that exists is used. */
+/**
+ * The scripts that become checks, in the order in which they run. Each row lists alternative names for one kind of check, and the
+ * first name that a package has is used.
+ */
 const SCRIPTS: readonly (readonly string[])[] = [
   ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc', 'types'],
   ['lint'],
@@ -23,7 +29,10 @@ const SCRIPTS: readonly (readonly string[])[] = [
   ['test'],
 ];
 
-/** These checks are optional, because a broken linter or formatter should not block work that the tests can judge. */
+/**
+ * The checks of these scripts are optional, so that a broken linter or formatter does not block changes that the tests can
+ * verify.
+ */
 const STYLE_SCRIPT = /lint|format|fmt|prettier/;
 
 /** A root script that contains one of these already runs in the workspace's packages. */
@@ -39,6 +48,14 @@ export async function hasReporters(tree: Tree): Promise<boolean> {
   return false;
 }
 
+/**
+ * Calls `add` with a check for each command of the packages' build, type check, lint, format and test scripts.
+ *
+ * `built` lists the packages that must be built before the other checks run. With `nameTests`, test runners get an option that
+ * makes them print test names. Commands that never exit are reported in `unavailable`, and other remarks for the user in `notes`.
+ *
+ * In the returned object, `add` adds a further script, and `runs` tells whether the checks already include a script.
+ */
 export function scriptChecks(
   packages: readonly Package[],
   built: readonly Package[],
@@ -49,6 +66,7 @@ export function scriptChecks(
   unavailable: Unavailable[],
   notes: string[],
 ): { add(one: Package, script: string, optional: boolean): void; runs(one: Package, script: string): boolean } {
+  // The scripts added so far, as `directory/script`, and their commands, as `directory\0command`.
   const taken = new Set<string>();
   const root = packages.find((one) => one.directory === '');
   const rootTest = root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
@@ -88,6 +106,7 @@ export function scriptChecks(
       return;
     }
     const source = `${pathInDirectory(one.directory, 'package.json')} scripts.${script}`;
+    // With Yarn Plug'n'Play, only Yarn can locate the installed tools, so the script is run whole.
     if (files.has('.pnp.cjs')) {
       add({
         name: full,
@@ -150,7 +169,10 @@ function findScript({ scripts }: Package, row: readonly string[]): string | unde
   return row.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
 }
 
-/** Returns the root script that already covers the packages, or null if they have to be checked individually. */
+/**
+ * Returns the name of the root package's script from `row` if that script also checks the workspace's packages. Returns null if
+ * the packages have to be checked individually.
+ */
 function coveredBy(root: Package, row: readonly string[]): string | null {
   const script = findScript(root, row);
   if (script === undefined || isPlaceholder(root.scripts[script]!)) return null;

@@ -86,6 +86,7 @@ export function writesFiles(command: string): boolean {
   return /(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(command);
 }
 
+/** One command of an expanded script. */
 export interface Part {
   readonly command: string;
   readonly directory: string;
@@ -115,6 +116,8 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     notes,
   };
 
+  // Expands a script with its pre and post scripts. `path` lists the scripts being expanded, which prevents cycles, and `at` is
+  // the working directory.
   function run(script: string, path: readonly string[], at: string): Part[] {
     const found: Part[] = [];
     for (const step of [`pre${script}`, script, `post${script}`]) {
@@ -126,6 +129,8 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     return found;
   }
 
+  // Expands the command line of one script. Follows `cd` and calls of other scripts, and leaves out commands that only print,
+  // write files or query a registry. A line that cannot be split safely is returned as a single part.
   function chain(line: string, script: string, path: readonly string[], at: string): Part[] {
     const whole: Part[] = [{ command: line.trim(), directory: at, script }];
     const split = splitChain(line);

@@ -20,7 +20,10 @@ import { WORKFLOW } from './workflows.ts';
 /** Variables that `--pass-env` cannot pass, or that differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
 
-/** Diagnoses the verdicts of one activity. It lists the user's ignored files at most once, and only if a check failed. */
+/**
+ * Determines whether checks are unusable, and why. One instance serves one activity. It lists the user's git-ignored files at
+ * most once, and only if a check failed.
+ */
 export class Diagnosis {
   readonly #target: TreeOfRun;
   readonly #checks: Checks;
@@ -74,8 +77,9 @@ export class Diagnosis {
 }
 
 /**
- * Returns the program that a detected `make lint` or `just lint` is missing, if the user lacks it too and other checks run the
- * tests. The user did not configure that target, so it does not stop the run.
+ * Returns the name of the program that an auto-detected `make lint` or `just lint` could not find, or null. The name is returned
+ * only if the program is also missing from the user's `path` and another check runs the tests. The user did not configure such a
+ * check, so its failure does not stop the run.
  */
 export async function absentLinter(
   verdict: VerdictWithSpec,
@@ -90,8 +94,9 @@ export async function absentLinter(
 }
 
 /**
- * Whether an optional check is ignored because of its baseline result. A CI linter that already fails here uses different tools
- * or settings than in CI, so its new findings would not match CI's either.
+ * Whether an optional check is ignored ("set aside") because it failed in the baseline. This applies if the failure left no
+ * result to compare. It also applies to a linter found in a CI workflow: if that already fails here, it uses different tools or
+ * settings than in CI, so its new findings would not match CI's either.
  */
 export function isSetAside(baseline: VerdictWithSpec): boolean {
   const { spec, status } = baseline;
@@ -99,7 +104,9 @@ export function isSetAside(baseline: VerdictWithSpec): boolean {
   return isCiLinter(spec) || withoutResult(baseline, spec) !== null;
 }
 
-/** Returns the baseline's note for a check that is ignored without stopping the run, or null for any other check. */
+/**
+ * Returns a note that tells the user why a check is ignored although the run continues. Returns null if the check is not ignored.
+ */
 export async function setAsideNote(
   verdict: VerdictWithSpec,
   all: readonly VerdictWithSpec[],
@@ -116,11 +123,15 @@ export async function setAsideNote(
 
 const isCiLinter = ({ source, kind }: work.CheckSpec): boolean => WORKFLOW.test(source) && kind !== 'tests';
 
+/** Whether at least one test check has results that can be compared. */
 function isTested(all: readonly VerdictWithSpec[]): boolean {
   return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
 }
 
-/** Returns why the verdict contains no result that a change could make worse, or null if it has one. */
+/**
+ * Returns why the verdict cannot reveal a regression, such as a timeout or a crash before any test ran. Returns null if the check
+ * passed, or reported tests or findings that can be compared.
+ */
 export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | null {
   const { status, cause } = verdict;
   if (status === 'green') return null;

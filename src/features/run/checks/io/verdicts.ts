@@ -1,10 +1,13 @@
-/** The stored form of check verdicts, and helpers that summarise and compare them. */
+/**
+ * The stored form of check verdicts, and helpers that summarise and compare them. `Verdict` adds the fields that retries and
+ * later comparisons need to the contract's `CheckVerdict`.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 
 export interface Verdict extends work.CheckVerdict {
-  /** In a baseline, the check as the baseline's tree defines it. */
+  /** Set in a baseline: the check's definition in the baseline's tree. */
   readonly spec?: work.CheckSpec;
   /** Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts. */
   readonly clues?: readonly string[];
@@ -12,11 +15,13 @@ export interface Verdict extends work.CheckVerdict {
   readonly flaky?: readonly string[];
   /** True when a second run failed in the same way. */
   readonly confirmed?: boolean;
-  /** The names of the failing tests, for a failed check whose output names only those. */
+  /** The names of the failing tests. Set for a failed check whose output names its failing tests but not its passing ones. */
   readonly failing?: readonly string[];
-  /** The tests (`check: test`), or the check itself, that were unstable in the baseline and failed in every run on this tree. */
+  /**
+   * The tests (`check: test`), or the check itself, that were flaky in the baseline and failed in every execution on this tree.
+   */
   readonly persistent?: readonly string[];
-  /** For a cached failure, the run that produced it and its output blob. Only that run may reuse it. */
+  /** For a cached failure, the Skein run that produced it and its output blob. Other runs execute the check again. */
   readonly origin?: { readonly run: string; readonly output: BlobRef | null };
   /**
    * Set only on the first verdict of a baseline: the earlier versions of tests that landed changes edited, which later changes
@@ -25,21 +30,24 @@ export interface Verdict extends work.CheckVerdict {
   readonly earlier?: readonly EarlierTests[];
 }
 
-/** The tests as they were before a landed change edited them. */
+/**
+ * The version of the tests from before a landed change edited them. Later changes are also run against this version, so that an
+ * edit cannot weaken the tests unnoticed.
+ */
 export interface EarlierTests {
   /** The task that edited them. */
   readonly task: string;
-  /** The tree that contains them. */
+  /** The git tree that contains the earlier version of the tests. */
   readonly tree: string;
   readonly checks: readonly work.CheckSpec[];
   /** Edited check scripts that are located among the source code. */
   readonly scripts: readonly string[];
   /**
-   * The tree whose code gives the reference results: the task's own, or that of the last change that was accepted despite failing
-   * these tests.
+   * The git tree whose code gives the results that a later change is compared with. At first this is the tree of `task`. When a
+   * change is accepted although it fails these tests, its tree becomes the reference.
    */
   readonly reference: string;
-  /** True once a change that fails them has been accepted. */
+  /** True once a change that fails these tests has been accepted. */
   readonly isOutdated: boolean;
 }
 
@@ -71,7 +79,10 @@ export function notRunVerdict(cause: string, tail: string = '', durationMs: numb
   return { ...nothing, status: 'unavailable', cause: cause.slice(0, 500), durationMs, tail: tail.slice(-4096) };
 }
 
-/** Lists what differs between two sets of verdicts: `check: test` if the tests have names, otherwise the check. */
+/**
+ * Lists what differs between two lists of verdicts for the same checks in the same order. An entry is `check: test` if the tests
+ * have names, and otherwise the check's name.
+ */
 export function verdictDifferences(a: readonly work.CheckVerdict[], b: readonly work.CheckVerdict[]): readonly string[] {
   const found: string[] = [];
   for (const [index, one] of a.entries()) {

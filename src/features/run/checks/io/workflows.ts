@@ -45,6 +45,9 @@ export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]
   return steps;
 }
 
+/**
+ * Returns the steps of a GitHub Actions workflow that runs on pushes or pull requests. Deployment workflows and jobs are skipped.
+ */
 function actionSteps(file: string, workflow: Table): Step[] {
   const { on } = workflow;
   const events = typeof on === 'string' || Array.isArray(on) ? texts(on) : Object.keys(table(on));
@@ -91,8 +94,8 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
 }
 
 /**
- * Expands a script once per value of the matrix variable that selects its task. A Python version option is dropped, since the
- * user's version is used.
+ * Expands a script such as `npm run ${{ matrix.task }}` once per value of the matrix variable, if the variable's name suggests
+ * that it selects a task. A Python version option is dropped, since the user's version is used.
  */
 function variants(script: string, matrix: Table): string[] {
   const text = script.replaceAll(/ (?:--python|-p)[ =]\$\{\{[^}]*\}\}/g, '');
@@ -104,6 +107,10 @@ function variants(script: string, matrix: Table): string[] {
   return values.map((value) => text.replaceAll(expression, () => value));
 }
 
+/**
+ * Splits a step's script into single commands, following `cd`. Once a command changes the shell's state or leaves the repository,
+ * it and all later commands get an `obstacle`.
+ */
 function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
   let { directory, obstacle } = start;
   const steps: Step[] = [];

@@ -11,6 +11,7 @@ const MESSAGE_MAX = 400;
 /** A path as tools print it: no leading or trailing spaces, and no colons, brackets or quotes. */
 const PATH = /^(?:\.{0,2}\/)?[^\s:()[\]"'`<>|]+(?: [^\s:()[\]"'`<>|]+)*$/;
 
+/** Tries each known output format on every line. The first format that matches is used. */
 export function readFindings(text: string): string[] {
   const found: string[] = [];
   /**
@@ -38,6 +39,7 @@ export function readFindings(text: string): string[] {
       add('', line.slice('error '.length));
       continue;
     }
+    // rustc, clippy and oxlint print a finding on two lines: the message (matched below), and then this location.
     const location = /^\s*(?:-->|[,╭]-\[|╭─\[)\s*([^\]]+?):\d+:\d+\]?/.exec(line);
     if (location !== null && message !== '') {
       add(location[1]!, message);

@@ -16,6 +16,7 @@ export interface SarifResult {
 
 export const SARIF_LEVELS: readonly SarifLevel[] = ['none', 'note', 'warning', 'error'];
 
+/** A JSON object whose fields have not been validated. */
 type Table = Readonly<Record<string, unknown>>;
 
 /** URI bases can refer to each other. A longer chain is treated as a cycle. */
@@ -74,7 +75,10 @@ function readRun(run: Table, directory: string): SarifResult[] {
   });
 }
 
-/** Looks up a result's rule, which it names by index or id, in the driver or in an extension (section 3.52). */
+/**
+ * Looks up the rule of a result (section 3.52). A result names its rule by index or id. The rule is defined in a tool component,
+ * which is either the scanner itself (the "driver") or one of its extensions.
+ */
 class Rules {
   readonly #driver: Table;
   readonly #extensions: readonly Table[];
@@ -161,6 +165,7 @@ function decodePercent(uri: string): string {
   });
 }
 
+/** Lenient accessors for the log: `table`, `tables` and `string` return an empty value if the input has another type. */
 const isTable = (value: unknown): value is Table => typeof value === 'object' && value !== null && !Array.isArray(value);
 const table = (value: unknown): Table => (isTable(value) ? value : {});
 const tables = (value: unknown): Table[] => (Array.isArray(value) ? value.map(table) : []);

@@ -6,6 +6,10 @@
 import type { work } from '../../../../../core/contracts/index.ts';
 import { indentation, lines } from './text.ts';
 
+/**
+ * `tests` maps each test's name to its result. It is null if the output does not name every test, and `counts` is null if no
+ * totals are known.
+ */
 export interface TestReport {
   readonly tests: Readonly<Record<string, work.TestState>> | null;
   readonly counts: NonNullable<work.CheckVerdict['counts']> | null;
@@ -14,6 +18,7 @@ export interface TestReport {
 export type NamedResult = readonly [name: string, state: work.TestState];
 type Counts = NonNullable<work.CheckVerdict['counts']>;
 
+/** The parser for one test runner. `read` receives all lines of the output. */
 interface Reader {
   /** Whether this line identifies the runner. */
   readonly knows: (line: string) => boolean;
@@ -66,7 +71,10 @@ export function buildTestReport(named: readonly NamedResult[]): TestReport {
   return { tests: named.length === 0 || named.length > TESTS_MAX ? null : numbered(named), counts: countResults(named) };
 }
 
-/** Numbers tests with the same name, worst result first, so that the finishing order of parallel tests does not matter. */
+/**
+ * Makes test names unique by appending ` (2)`, ` (3)` and so on. Tests with the same name are ordered worst result first, so that
+ * the finishing order of parallel tests does not matter.
+ */
 function numbered(named: readonly NamedResult[]): Record<string, work.TestState> {
   const states = new Map<string, work.TestState[]>();
   for (const [name, state] of named) {
@@ -123,6 +131,7 @@ const WORDS: Readonly<Record<string, keyof Counts>> = {
 class Headings {
   readonly #open: { readonly depth: number; readonly name: string }[] = [];
 
+  /** Closes the headings that are indented by `depth` or more, and returns the names of the remaining ones, outermost first. */
   above(depth: number): string[] {
     while ((this.#open.at(-1)?.depth ?? -1) >= depth) this.#open.pop();
     return this.#open.map((one) => one.name);
@@ -144,7 +153,7 @@ const nodeSpec: Reader = {
     const named: NamedResult[] = [];
     const counts = { passed: 0, failed: 0, skipped: 0 };
     const headings = new Headings();
-    let listing = false; // inside the final list, which repeats the failures
+    let listing = false; // inside the final list of failures, which were already reported above
     for (const line of all) {
       const total = /^ℹ (pass|fail|cancelled|skipped|todo) (\d+)$/.exec(line);
       if (total !== null) {
@@ -221,7 +230,11 @@ function unescape(text: string): string {
   return text.replaceAll(/\\([#\\])/g, '$1').trim();
 }
 
-/** Parses mocha and jest output: indented headings with `✓`, `✕`, `1)`, `-` and `○` lines below them. */
+/**
+ * Parses mocha and jest output: indented headings with `✓`, `✕`, `1)`, `-` and `○` lines below them. `marks` matches a result
+ * line, and `ends` the end of a list of results. `file` matches the line that starts a test file's results in jest, and is null
+ * for mocha, which prints a single list.
+ */
 function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp | null): NamedResult[] {
   const named: NamedResult[] = [];
   const headings = new Headings();
@@ -383,6 +396,7 @@ function recordState(states: Map<string, work.TestState>, name: string, state: w
   if (states.get(name) !== 'fail') states.set(name, state);
 }
 
+/** Swaps the two captured groups, because pytest-xdist prints the status before the test name. */
 function swapped(match: RegExpExecArray | null): readonly [string, string, string] | null {
   return match === null ? null : [match[0], match[2]!, match[1]!];
 }
