@@ -48,6 +48,7 @@ const CheckEntry = Type.Object(
   closed,
 );
 const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
+/** The keys that every kind of agent has. */
 const Shared = {
   description: option('One line about this agent, shown by `skein agents`.', Type.String({ minLength: 1, maxLength: 500 })),
   capabilities: option(
@@ -70,6 +71,7 @@ const TokenPrice = (cacheRead: string) =>
     closed,
   );
 const ListPrice = TokenPrice('a tenth of `input`');
+/** The keys of agents that run an external program: presets and shell commands. */
 const Program = {
   state: option(
     'Folders, absolute or starting with `~/`, in which the agent keeps its login and sessions. They stay writable in the full sandbox.',
@@ -79,7 +81,10 @@ const Program = {
   ...Shared,
   price: option('Price of one attempt in USD, charged when the agent reports no cost. Default: unknown.', Usd),
 };
-/** An agent has exactly one of these keys, which determines its other keys. */
+/**
+ * The schemas of the three kinds of agent. An agent's entry has exactly one of the keys `preset`, `command` and `model`, which
+ * selects its schema.
+ */
 export const AGENTS = {
   preset: Type.Object(
     {
@@ -339,6 +344,10 @@ function isMap(candidate: unknown): candidate is Record<string, unknown> {
   return typeof candidate === 'object' && candidate !== null && !Array.isArray(candidate);
 }
 
+/**
+ * Returns up to 20 problems, at most one per path. Hand-written checks run first, because their messages are more helpful than
+ * the schema validator's.
+ */
 function findProblems(value: unknown): Finding[] {
   const found = new Map<string, Finding>();
   const add = (path: string[], message: string): void => {
@@ -346,7 +355,7 @@ function findProblems(value: unknown): Finding[] {
     if (!found.has(key)) found.set(key, { path, message });
   };
   const addSchemaError = (above: readonly string[], schema: object, error: SchemaError): void => {
-    if (error.keyword === 'additionalProperties') return; // `keys` reports these, with a suggestion
+    if (error.keyword === 'additionalProperties') return; // the check for unknown keys below reports these, with a suggestion
     const steps = error.instancePath.split('/').slice(1);
     const path = [...above, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
     if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;
@@ -398,19 +407,22 @@ function findProblems(value: unknown): Finding[] {
         keys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
         keys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
       }
-      // Validate against this kind's own schema. The union would only report that the agent matches no kind.
+      // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
+      // agent matches none.
       for (const error of validatorLibrary().Errors(schema, agent)[1]) addSchemaError(path, schema, error);
     }
   }
   if (Array.isArray(value.checks))
     for (const [i, check] of value.checks.entries()) {
       keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
-      // Validate a map against its own schema. The union would report that it must be a string.
+      // A check is a string or a mapping. Validate a mapping against `CheckEntry`, because the union would report that it must be
+      // a string.
       if (isMap(check))
         for (const error of validatorLibrary().Errors(CheckEntry, check)[1])
           addSchemaError(['checks', String(i)], CheckEntry, error);
     }
-  // Skip agents that already have a problem. The union would add why each is not of the other two kinds.
+  // Finally validate the whole file. Skip agents that already have a problem, because the union schema would add errors that
+  // explain why the agent is not one of the other two kinds.
   const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
   for (const error of validatorLibrary().Errors(SkeinFile, value)[1])
     if (!reportedAgents.some((start) => error.instancePath.startsWith(start))) addSchemaError([], SkeinFile, error);

@@ -10,8 +10,10 @@ export type Ending = Pick<work.RunRecord, 'reason' | 'detail'> & { readonly phas
 
 /**
  * Returns the run's final phase and reason, or null while work is in progress or can still start. Returns `halted` if all
- * remaining tasks are waiting for agents that are halted. A `draining` run starts no new attempts, and waits for the running
- * ones.
+ * remaining tasks are waiting for agents that are halted (`run.held` lists the halted scopes).
+ *
+ * A `draining` run starts no new attempts, and waits for the running ones. If its reason is `review`, the session was opened only
+ * to land an approved change, and the run finishes if nothing else is left.
  */
 export function runEnding(
   run: work.RunRecord,
@@ -25,6 +27,7 @@ export function runEnding(
     probes.some(({ state }) => state === 'running') ||
     tasks.some((task) => isBusy(task) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
   if (inFlight) return null;
+  // Queued changes keep the run going, unless it is being cancelled or landing has become impossible.
   const mayLand = !run.cancelling && !(run.phase === 'draining' && reason === 'landing-refused');
   if (mayLand && tasks.some(({ landing }) => landing !== null)) return null;
   const done: Ending = { phase: 'finished', reason: 'done', detail };
@@ -40,6 +43,7 @@ export function runEnding(
   // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
   const idle = open.every(({ state }) => state === 'waiting');
   if (idle && awaitedAction !== null) return { phase: 'stopped', reason: awaitedAction, detail };
+  // Gated tasks cannot start, because a check gave no usable result in the baseline.
   if (idle && gatedTasks(run, open).size > 0)
     return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
   if (open.length === 0) return probing ? null : done;

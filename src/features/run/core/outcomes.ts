@@ -18,8 +18,9 @@ export type Spending = Pick<
 >;
 
 /**
- * Returns the charge for an interrupted agent. It is the cost reported so far (`metered`), or the whole reserved `budget` if the
- * agent used tokens but was stopped before it could report their cost.
+ * Returns the charge for an interrupted agent. This is normally the cost that it reported so far (`metered`). The whole reserved
+ * `budget` is charged as an estimate if the agent used tokens, has no fixed price, and was stopped before it could report their
+ * cost.
  */
 export function interruptedSpending(
   agent: work.AgentSpec | undefined,
@@ -33,7 +34,10 @@ export function interruptedSpending(
   return { cost: metered?.cost ?? null, ...estimateFlag([metered]), tokens, durationMs: 0 };
 }
 
-/** Returns the charge for a finished agent. A request that the provider rejected before serving any token costs nothing. */
+/**
+ * Returns the charge for a finished agent. If the model provider rejected the agent (`provider` is set) before serving any token,
+ * a missing cost counts as zero.
+ */
 export function agentSpending(result: work.AgentResult): Spending {
   return result.provider !== undefined && (result.tokens ?? 0) === 0 ? { ...result, cost: result.cost ?? 0 } : result;
 }

@@ -1,6 +1,7 @@
 /**
  * Builds the payloads of the activities that the run's actor starts, from the run's records. The payloads of checks and landings
  * are built in delivery/core/landing-queue.ts. In all of them, `fence` is the attempt number, which serves as a fencing token.
+ * `budget` is a time limit in milliseconds for a baseline or probe, and an amount of money for an agent or reviewer.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -29,7 +30,10 @@ export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, fence: 
   return { ...checkFields(run), probe, fence, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
 }
 
-/** Builds the payload that prepares a workspace. `from` is the commit of an earlier attempt whose edits it should start with. */
+/**
+ * Builds the payload that prepares a workspace. `from` is the commit whose edits the workspace starts with, or null for a clean
+ * tree. `installOnline` allows downloading dependencies.
+ */
 export function workspacePayload(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -42,11 +46,18 @@ export function workspacePayload(
   return { ...runFields(run), task: task.spec.id, ...followsField(task), fence, base, from, setup, sandbox, installOnline };
 }
 
-/** Returns the field that makes a follow-up task reuse the workspace directory of the original task. */
+/**
+ * Returns the field that makes a follow-up task (one created by a reply to a landed task) reuse the workspace directory of the
+ * original task.
+ */
 export function followsField({ follows }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
   return follows === undefined ? {} : { follows };
 }
 
+/**
+ * Builds the payload that runs the agent. It includes the errors of the task's earlier attempts, although a rival sees only its
+ * own.
+ */
 export function agentPayload(
   run: work.RunRecord,
   task: work.TaskRecord,
@@ -59,7 +70,8 @@ export function agentPayload(
   assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
   const hasRivals = taskRivals(agents, task.spec).length > 0;
   const previous = task.attempts.at(-2);
-  // If the interrupted edits no longer apply to the branch, the agent's session describes files that are gone, so drop it.
+  // If the interrupted attempt's edits could not be `applied` to the new workspace, the agent's conversation (`session`)
+  // describes files that are gone, so drop it.
   const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
   const session = editsLost ? null : task.session;
   const conversation = conversationText(task);
@@ -82,7 +94,11 @@ export function agentPayload(
   };
 }
 
-/** Builds the payload that collects the agent's diff from its workspace and screens it. */
+/**
+ * Builds the payload that collects the agent's diff from its workspace and screens it. `guards` are the check commands of landed
+ * and queued tasks. Claiming a file by name normally exempts its edits from review. `waivesNothing` turns that off for merges and
+ * for tasks that were added to a live run.
+ */
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
   const { fence, base } = lastAttempt(task);
   const { merge } = task;
@@ -108,7 +124,10 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
   };
 }
 
-/** Builds the payload that vets a collected change with quick checks before it enters the landing queue. */
+/**
+ * Builds the payload that vets a collected change with quick checks before it enters the landing queue. `unstable` lists the
+ * checks and tests that were flaky in the baseline, and `serial` is true if checks must not run concurrently.
+ */
 export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): work.VetPayload {
   const { blob, unstable, serial } = run.baseline!;
   const { fence, base, agent, baseline = blob } = lastAttempt(task);

@@ -23,7 +23,10 @@ export function fitTaskRecord(task: work.TaskRecord): work.TaskRecord {
   return record;
 }
 
-/** Shortens past attempts. The current attempt, the queued one and candidates that may still land are kept whole. */
+/**
+ * Shortens past attempts. Three kinds are kept whole: the current attempt, the one in the landing queue, and rivals' changes that
+ * may still land (`candidate`). `fence` is the attempt number.
+ */
 function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
     const { fence, outcome, vet, approval } = attempt;
@@ -50,6 +53,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
   return { ...task, attempts };
 }
 
+/** The last resort: shortens the file lists, violations and verdicts of all attempts, and of the task itself. */
 function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
   const { attempts, landing, verdicts } = task;
   return {

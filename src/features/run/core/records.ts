@@ -14,7 +14,10 @@ export function isBusy(task: work.TaskRecord): boolean {
   return task.state === 'preparing' || task.state === 'working' || task.state === 'taking' || task.state === 'vetting';
 }
 
-/** Whether the task's workspace is ready but its agent must wait, because a halt is being lifted in stages. */
+/**
+ * Whether the task's workspace is ready but its agent has not been allowed to start yet. This happens after a halt is lifted,
+ * when agents are restarted a few at a time.
+ */
 export function isWaitingForTurn({ state, workspace }: work.TaskRecord): boolean {
   return state === 'preparing' && workspace !== null;
 }
@@ -23,7 +26,7 @@ export function isReviewing({ state, reviewer }: work.TaskRecord): boolean {
   return state === 'vetting' && reviewer != null;
 }
 
-/** Whether the checks have to run on the head of the run's branch before anything else can land. */
+/** Whether the checks have to run again ("remeasure") on the head of the run's branch before anything else can land. */
 export function isRemeasuring({ remeasure }: work.RunRecord): boolean {
   return remeasure !== undefined && remeasure.state !== 'done';
 }
@@ -51,6 +54,7 @@ export function allowsEmptyChange(spec: work.TaskSpec): boolean {
   return spec.judge.length > 0 || spec.rivals.length > 0;
 }
 
+/** Whether the change has no violation other than being empty. Also true for an empty list. */
 export function onlyEmpty(violations: readonly work.Violation[]): boolean {
   return violations.every(({ rule }) => rule === 'empty-change');
 }
@@ -79,6 +83,7 @@ export function newRun(spec: work.RunRecord['spec'], now: number): work.RunRecor
   };
 }
 
+/** Creates a probe's record. A probe that needs the full sandbox is skipped (`passed-over`) if the run does not have it. */
 export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunSpec['sandbox']): work.ProbeRecord {
   const isSkipped = spec.sandboxed && sandbox !== 'full';
   return {
@@ -158,6 +163,7 @@ export function queuedAttempt(task: work.TaskRecord, { fence }: work.LandingEntr
   return attempt;
 }
 
+/** Returns the task with `attempt` in place of its attempt of the same number. */
 export function withAttempt(task: work.TaskRecord, attempt: work.AttemptRecord): work.TaskRecord {
   return { ...task, attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)) };
 }

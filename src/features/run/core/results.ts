@@ -30,8 +30,8 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
 }
 
 /**
- * Returns the results of a task's dependencies. Beyond `WHOLE_CHARS_MAX` they lose their lists, and beyond `RESULTS_CHARS_MAX`
- * they are only counted.
+ * Returns the results of a task's dependencies. Once their total size exceeds `WHOLE_CHARS_MAX`, further results are included
+ * without their lists of files, signatures and checks. Beyond `RESULTS_CHARS_MAX`, the remaining results are only counted.
  */
 export function dependencyResults({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
   const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
@@ -64,7 +64,10 @@ function withoutLists(result: work.TaskResult): work.TaskResult {
   };
 }
 
-/** The fallback for a task that an earlier release landed, or whose commit could not be read. It has files but no signatures. */
+/**
+ * Summarizes the change from the landed attempt. This is the fallback for a task that an earlier release landed, or whose commit
+ * could not be read. It lists the changed files, but not the signatures of changed declarations.
+ */
 function changeOfAttempt({ attempts }: work.TaskRecord): work.LandedChange {
   const { files = [], filesTotal = 0 } = attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
   return {

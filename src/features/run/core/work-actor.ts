@@ -82,6 +82,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     if (run === null || !isActive(run)) return;
     out.timer('deadline', Math.max(run.deadline, now + RESUME_GRACE));
     out.timer('again', now); // wakes tasks that waited for a paused agent
+    // With a budget, delay the agents too, because a resume may lower it.
     if (run.spec.limits.costMax === null) return;
     this.#state.startsAt = now + RESUME_GRACE;
     out.timer('resume-grace', this.#state.startsAt);
@@ -145,6 +146,11 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     }
   }
 
+  /**
+   * Routes an activity's outcome by its key: `baseline`, `remeasure` (the checks on a moved branch tip), `probe/NAME`,
+   * `discard/...` or `STEP/TASK`. A task's outcome is ignored as stale if `fence` is not the task's current activity number
+   * (`task.step`).
+   */
   #onOutcome(key: string, fence: number, outcome: Outcome): void {
     if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as Outcome<work.BaselineResult>);
     if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as Outcome<work.BaselineResult>);
@@ -195,6 +201,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     this.#finishIfOver();
   }
 
+  /** Ends the session if no work is running or can start. `run.held` lists the halted scopes. */
   #finishIfOver(): void {
     const run = this.#state.active;
     const ending = runEnding(run, [...this.#state.tasks.values()], [...this.#state.probes.values()], (task) =>

@@ -1,6 +1,6 @@
 /**
- * Finds where the work of runs has been delivered: to pull requests, and to the branch that is checked out. Results are cached,
- * because a server asks often.
+ * Finds where the work of runs has been delivered: to pull requests, and to the branch that the user has checked out. Results are
+ * cached, because a server requests them on every status query.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
@@ -20,7 +20,11 @@ export interface Delivered {
   readonly landing: { readonly branch: string; readonly tasks: ReadonlySet<string> } | null;
   /** The URL of the latest pull request of each branch, from the run's ledger. */
   readonly pullRequests: readonly string[];
-  /** Returns the pull request of the task's own branch, or else that of the run if the task had landed by the run's last push. */
+  /**
+   * Returns the URL of the pull request that contains a task. This is the one for the task's own branch, or else the run's pull
+   * request if the task had landed before the run's last push. `follows` is the original task of a follow-up, whose branch the
+   * follow-up shares.
+   */
   pullRequestOf(task: string, follows: string | undefined): string | null;
 }
 
@@ -30,6 +34,7 @@ interface CachedRun {
   /** Pull request URLs by branch. */
   readonly urls: Map<string, string>;
   pushed: string | null;
+  /** The cached result of `#readHistory`, valid as long as `key` is unchanged. */
   history?: { readonly key: string; readonly found: Promise<{ readonly landed: Set<string>; readonly pushed: Set<string> }> };
 }
 
@@ -95,6 +100,10 @@ export class Deliveries {
     return this.#head.lines;
   }
 
+  /**
+   * Returns the ids of the run's tasks that are on the user's branch `head` (`landed`), and of those included in the commit
+   * `pushed`. Commits are recognized by their `Skein-Task` trailer.
+   */
   async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<CachedRun['history']>['found'] {
     const history = await RunHistory.read(io, this.#repository, run);
     const { landings = [] } = history ?? {};
@@ -108,6 +117,7 @@ export class Deliveries {
     };
   }
 
+  /** Reads the run's new ledger entries, and records their pushes and pull requests in `cached`. */
   async #readLedger(run: string, cached: CachedRun): Promise<void> {
     for (;;) {
       const { length, entries } = readEntryRange(repositoryPlaces(this.#repository).store(run), cached.entries, ENTRIES_PER_READ);

@@ -18,12 +18,12 @@ import { resolvePersonName, sendSigned, type SignedCommand, wellFormed } from '.
 const TASK_BYTES_MAX = REQUEST_BYTES_MAX - 1024; // leaves space for the rest of the request
 const POLL_MS = 200;
 /**
- * The pause between the requests of one call. It keeps them well below the command rate that triggers an automatic halt
- * (`HALT_RULES`).
+ * The pause between successive requests. Too high a rate of commands triggers an automatic halt, and this stays well below it.
  */
 const PACE_MS = 3000;
 const TRIES_MAX = 50; // a host that has just opened its store may not be listening yet
 
+/** Access to one run. `read()` returns its committed state (`view`), and whether a process has it open (`live`). */
 type Site = Omit<ReviewSite, 'open'>;
 type Edited = Promise<Outcome<work.TaskRecord>>;
 
@@ -104,7 +104,8 @@ export async function cancelTask(site: Site, run: string, id: string, options: T
 
 /**
  * Sends the requests in order until the run's committed state has all of them. The run ignores an id that it already has, so
- * resending is safe. Without `wait`, nothing is sent unless the run has capacity for all.
+ * resending is safe. A run accepts only a limited number of unfinished added tasks. Without `wait`, nothing is sent unless there
+ * is capacity for all requests.
  */
 async function enqueue(
   site: Site,
@@ -119,6 +120,7 @@ async function enqueue(
     const records = new Map(view.tasks.map((task) => [task.spec.id, task]));
     const missing = requests.filter((request) => !matchesRequest(request, records.get(request.task)));
     if (missing.length === 0) return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
+    // Reset the retry count whenever the run has accepted more tasks.
     if (missing.length < left) [tries, left] = [0, missing.length];
     const added = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
     const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
@@ -158,7 +160,7 @@ function jsonByteLength(value: object): number {
   return Buffer.byteLength(JSON.stringify(value));
 }
 
-/** Returns '' once the run has handled the request, null if no host is listening, and otherwise the error. */
+/** Sends one command. Returns '' once the run has handled it, null if no host is listening, and otherwise the error message. */
 async function send(site: Site, command: SignedCommand, request: work.CancelTask): Promise<string | null> {
   const reply = await sendSigned(site.places, command, request);
   if (reply.kind === 'no-answer') return reply.detail;
@@ -166,7 +168,10 @@ async function send(site: Site, command: SignedCommand, request: work.CancelTask
   return reply.answer.ok ? '' : reply.answer.detail;
 }
 
-/** Renames a task whose id the run uses for a task of another title. The same file gets the same ids when it is added again. */
+/**
+ * Renames a task if the run already has a task with the same id but a different title. A task with the same id and title keeps
+ * its id, so adding the same file twice gives the same ids.
+ */
 function withFreeIds(
   tasks: readonly work.TaskSpec[],
   records: readonly work.TaskRecord[],
@@ -204,7 +209,7 @@ function matchesRequest(request: work.AddTask, record: work.TaskRecord | undefin
 
 /**
  * Returns why a task cannot be added, or null. The user approved only the run's original plan, so an added task may not bring its
- * own commands, agent or review waivers.
+ * own check commands, agent or exemptions from review (`allow`).
  */
 function whyNotAddable(
   { checks, agent, allow, mends, given, directory }: work.TaskSpec,

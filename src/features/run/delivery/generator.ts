@@ -23,18 +23,20 @@ export interface GeneratorDependencies {
 
 export type Generated =
   | { readonly ok: true; readonly tree: string }
-  /** `started` is false if the dependencies could not be installed without the network. */
+  /** `started` is false if the command never ran, because the dependencies could not be installed without the network. */
   | { readonly ok: false; readonly cause: string; readonly output: string; readonly started: boolean };
 
 const PATHS_NAMED = 3;
 const DIFF_BYTES_MAX = 256 * 1024 * 1024;
 
+/** Returns the tree with the regenerated files. Fails if the command fails, writes outside `target.paths` or writes a secret. */
 export async function generate(
   deps: GeneratorDependencies,
   target: TreeOfRun & work.Regenerate,
   io: ActivityIo,
 ): Promise<Generated> {
   const gitOptions = await runtimeGit(io, deps.places, target);
+  // Changes are collected relative to a commit, so wrap the tree in a placeholder commit.
   const standIn = buildCommit({ tree: target.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
   const base = await writeCommit(gitOptions.objects, standIn, false);
   const failed = (cause: string, output = '', started = true): Generated => ({ ok: false, cause, output, started });
@@ -42,7 +44,9 @@ export async function generate(
     if (ready.problem !== null) return failed(ready.problem.detail, '', ready.problem.kind === 'broken');
     if (ready.failed !== null) return failed(ready.failed.cause, ready.failed.tail);
     const collection = { ...target, workspace: checkout.directory, base, baseTree: target.tree };
-    // Files from the setup command, the dependencies and `sandbox.files` are not the command's output.
+    // List the files that differ before the command runs, so that they are not mistaken for its output. They come from the setup
+    // command, the dependencies and `sandbox.files`. `collectTree` stores the changed paths that `takes` accepts, and returns the
+    // others as `left`.
     const prepared = new Set((await collectTree(io, deps.places, { ...collection, takes: () => false })).left);
     const { command, timeout } = target;
     const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
@@ -70,7 +74,8 @@ export async function generate(
 }
 
 /**
- * Copies the index, with its timestamps, to a place outside the sandbox, so that collecting the output need not read every file.
+ * Copies the checkout's git index, with its timestamps, to a place outside the sandbox. `collectTree` uses the copy to find
+ * changed files without reading every file.
  */
 function keepIndex(checkout: string, base: string): void {
   const [index, kept] = [join(checkout, '.git', 'index'), baseIndexPath(dirname(checkout), base)];

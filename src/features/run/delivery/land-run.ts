@@ -30,6 +30,7 @@ type Refusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
 
 const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
+/** The repository and services that landing and publishing use. `places` gives the paths of Skein's directories. */
 export interface LandSite {
   readonly io: GitIo;
   readonly repository: string;
@@ -39,6 +40,13 @@ export interface LandSite {
   readonly onSent?: (action: work.OutwardAction) => void;
 }
 
+/**
+ * Lands the named `tasks`, or the whole run if the list is empty. It plans a fast-forward or rebase from `plan.from` to
+ * `plan.to`, runs the checks on the result, applies the repository's commit hooks and signing, and finally moves the branch.
+ *
+ * If the commits conflict with the user's branch and `resolve` is given, the run first merges that branch, and landing is tried
+ * once more.
+ */
 export async function landRun(
   site: LandSite,
   view: RunView,
@@ -54,6 +62,7 @@ export async function landRun(
   if (view.run.landed === 0)
     return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
   const rebase = regeneratingRebase(site, view);
+  // A named task's follow-up tasks that merged newer commits must land with it.
   const merges = view.tasks.filter(
     ({ merge, state, follows }) => merge !== undefined && state === 'landed' && tasks.includes(follows!),
   );
@@ -76,8 +85,8 @@ export async function landRun(
   };
   const skippedNotes = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
   if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: skippedNotes } };
-  // With regenerated files, identify the plan by its original commits. A generator may write a timestamp, which changes the
-  // result each time.
+  // The plan's id lets a caller confirm that nothing has changed since a dry run. With regenerated files, compute it from the
+  // original commits (`was`), because a generator may write a timestamp, which changes the resulting commit each time.
   const to = rebase === undefined ? plan.to : plan.commits.map(({ was }) => was).join(' ');
   const id = sha256Hex(`${plan.branch} ${plan.from} ${to}`).slice(0, 16);
   if (options.dryRun === true)
@@ -166,15 +175,18 @@ function nextStep(view: RunView, { todo, tasks }: Refusal): string {
 }
 
 /**
- * Whether the run itself landed work that a check could not judge, because that was allowed or approved, or the run had no
- * user-written task.
+ * Whether `skein land` may go ahead although a check gives no usable result. It may if the run itself landed work despite such a
+ * check, either because a person allowed or approved that, or because the run had no user-written (`given`) task.
  */
 function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
   if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
   return !tasks.some(({ spec }) => spec.given) && (run.baseline?.unusable ?? []).length > 0;
 }
 
-/** Rewrites the trailers of a rebased commit. The run's verdict and verification were about another tree, and no longer apply. */
+/**
+ * Rewrites the trailers of a rebased commit, because the run's results describe another tree. `later` is the number of later
+ * commits that were checked together with this one.
+ */
 function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number): string {
   return message
     .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
@@ -229,8 +241,8 @@ export async function recheck(
 }
 
 /**
- * Returns a rebase function that regenerates derived files, as the landing queue does, or undefined if the run has no such
- * command.
+ * Returns a rebase function that regenerates derived files, as the landing queue does. Returns undefined if the run has no
+ * `regenerate` command.
  */
 export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, view: RunView): Rebase | undefined {
   const [{ spec }, { tasks }, scopes] = [view.run, view, runHaltScopes(view)];
@@ -253,7 +265,10 @@ export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, 
     });
 }
 
-/** Runs activities of the run outside its host, under their own process supervisor. */
+/**
+ * Runs `job` with the run's activities outside the run's host. They get a process supervisor of their own, which obeys halts of
+ * `scopes`. `key` makes their idempotency key unique.
+ */
 async function withActivities<T>(
   places: Places,
   spec: RunView['run']['spec'],

@@ -1,6 +1,6 @@
 /**
  * Extends the activities `work.baseline` (initial checks) and `work.take` (collecting the agent's change) for a task that merges
- * another commit.
+ * another commit into the run's branch. In a merge, `ours` is the run's side and `theirs` is the incoming commit.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
@@ -20,7 +20,8 @@ const MARKED_MAX = 20;
 const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
 
 /**
- * Prepares the merge, and takes the baseline on the other commit alone, so that its existing failures are not blamed on the task.
+ * Performs the git merge, and runs the baseline checks on the incoming commit alone, so that its existing failures are not blamed
+ * on the task.
  */
 export function mergingBaseline(places: Places, baseline: WorkTable['work.baseline']): WorkTable['work.baseline'] {
   return async ({ merge, ...payload }, io) => {
@@ -33,7 +34,10 @@ export function mergingBaseline(places: Places, baseline: WorkTable['work.baseli
   };
 }
 
-/** Rejects a resolution that leaves conflict markers, and holds for review one that discards a side's changes. */
+/**
+ * Inspects how the agent resolved the merge, by comparing its files with git's own merge result. A resolution that leaves
+ * conflict markers is rejected. One that discards one side's changes, or deletes a conflicting file, is held for review.
+ */
 export function resolutionTake(places: Places, take: WorkTable['work.take']): WorkTable['work.take'] {
   return async (payload, io) => {
     const { merge, spec } = payload;
@@ -42,6 +46,7 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
     const labels = { ours: merge.onto, theirs: merge.commit };
     const merged = await mergeCommits(io, options, labels.ours, labels.theirs);
     const conflicts = new Set(merged.ok ? [] : merged.conflicts);
+    // Let the task change the conflicting files too. Claims are globs, so escape the paths. No claims already means any path.
     const conflictClaims = spec.claims.length === 0 ? [] : [...conflicts].map((path) => path.replaceAll(/[^\w/.-]/gu, '\\$&'));
     const taken = await take({ ...payload, spec: { ...spec, claims: [...spec.claims, ...conflictClaims] } }, io);
     if (taken === null) return null;
@@ -61,6 +66,8 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
       const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
       const result = await readBlobText(id);
       if (text.hasMarkers(result)) marked.push({ rule: 'conflict-markers', detail: path });
+      // Detects a file that is identical to one side's version. That is acceptable if choosing that side in each conflict gives
+      // the same text.
       const takesWholeSide = (side: Side): boolean =>
         id === sides[side].get(path) &&
         sides.ours.get(path) !== sides.theirs.get(path) &&

@@ -15,6 +15,10 @@ import type { LiveRun, Merged, MergeOptions, RunView } from '../types.ts';
 import { checkedId, findTask, deliverReply, catchProblem, type ReplySite, TRIES_MAX } from './reply-to-task.ts';
 import { resolvePersonName } from './signed-commands.ts';
 
+/**
+ * Sends the merge as a reply to one of the run's tasks, and repeats until the run's committed state has the request. Does nothing
+ * if the run's branch already contains the commit. In the result, `resumed` is the run if this call had to resume it.
+ */
 export function mergeIntoRun(site: ReplySite, run: string, revision: string, options: MergeOptions): Promise<Outcome<Merged>> {
   return catchProblem(async () => {
     const { io, repository } = site;
@@ -35,6 +39,7 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
           `${revision} and run ${run} have no commit in common`,
           'in a shallow clone: git fetch --unshallow',
         );
+      // If an earlier merge was given up (`open`) and the new commit contains that merge's commit, the new merge replaces it.
       const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
       const replaced = failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit)) ? failed : undefined;
       const merged = await mergeCommits(io, objects, view.run.tip, commit);
@@ -55,7 +60,10 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
   });
 }
 
-/** Chooses the task whose agent should resolve the conflicts, preferring the last one that changed a conflicting file. */
+/**
+ * Chooses the task whose agent should resolve the conflicts, preferring the last landed one that changed a conflicting file.
+ * Returns that task's newest follow-up, if it has one.
+ */
 function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
   const current = ({ spec }: work.TaskRecord): work.TaskRecord => currentTask(tasks, spec.id)!;
   const eligible = tasks.filter((task) => replyRejectionReason(run, tasks.length, current(task), { text: '' }) === null);

@@ -34,8 +34,9 @@ export function publishRun(
 }
 
 /**
- * Has the run merge the commits that people pushed to its branch, and the base branch if it conflicts. Returns the updated view
- * as `now`, and `isPushed` if the remote already has all of the run's branch.
+ * Brings the run's branch up to date before it is pushed. The run merges any commits that people pushed to the remote branch, and
+ * then the pull request's base branch if that conflicts. `resolve` performs each merge. Returns the run's updated state as `now`,
+ * and `isPushed` if the remote already has all of the run's branch.
  */
 async function catchUp(
   { io, repository }: LandSite,
@@ -48,7 +49,8 @@ async function catchUp(
   const objects = await objectStoreOptions(io, repository);
   const [pushed, base] = [await service.fetchBranch(`skein/${run}`), await service.fetchBase()];
   const isPushed = pushed !== null && (await contains(io, objects, pushed, history.tip));
-  // The remote branch may belong to another clone's run with the same number. Do not merge it, and let the push fail.
+  // If the remote branch has none of this run's commits, it may belong to another clone's run with the same number. Do not merge
+  // it, and let the push fail.
   if (pushed !== null && !isPushed && !history.landings.some(derivedCommitMatcher(await history.since(pushed)))) return {};
   const conflictsWithBase = async (head: string): Promise<boolean> =>
     base !== null &&

@@ -1,7 +1,10 @@
 /**
- * Implements `skein pr RUN TASK`: one branch and pull request for a task and its follow-ups, stacked on those of its
- * dependencies. Each branch only adds to what the remote has, so it is never force-pushed. A git ref per pull request stores its
- * number.
+ * Implements `skein pr RUN TASK`, which gives a task its own branch and pull request. The task's commits are cherry-picked from
+ * the run's branch, together with those of its follow-ups (tasks created by replies to it, whose `follows` names it). If the task
+ * depends on other tasks, its pull request is stacked on theirs.
+ *
+ * Each branch only adds to what the remote has, so it is never force-pushed. The number of each pull request is stored in the
+ * name of a git ref.
  */
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -27,7 +30,7 @@ import { escapeMarkdown, pullRequestText } from './pull-request-text.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
-/** The published work of a task, on which the tasks that depend on it are stacked. */
+/** The pull requests that a task's work consists of. The tasks that depend on it are stacked on these. */
 interface Stack {
   /** The branches whose pull requests are open. */
   readonly open: readonly (RemoteBranch & { readonly url: string })[];
@@ -89,6 +92,7 @@ interface Context {
   readonly service: PullRequestService;
   readonly objects: ObjectOptions;
   readonly base: RemoteBranch;
+  /** Makes the run merge a commit, with an agent resolving any conflict. Undefined if conflicts should fail instead. */
   readonly resolve: Resolver | undefined;
 }
 
@@ -105,6 +109,9 @@ class TaskPublisher {
     [this.#context, this.#view] = [context, view];
   }
 
+  /**
+   * Publishes a task at most once. A failure is recorded in `results`, and thrown again for the tasks that depend on this one.
+   */
   publish(task: string): Promise<Stack> {
     const stack =
       this.#stacks.get(task) ??
@@ -129,7 +136,8 @@ class TaskPublisher {
       this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
     );
     const requestedMerges = new Set<string>();
-    // Each iteration finishes, finds another task to stack on, or has the run merge another commit.
+    // Each iteration tries to build and publish the branch. After a conflict, the loop repeats with one more task as a
+    // dependency, or after the run has merged the conflicting commit.
     for (;;) {
       const below = await this.#publishDependencies(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
@@ -137,6 +145,7 @@ class TaskPublisher {
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
+      // These tests recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
       if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed))
@@ -193,6 +202,7 @@ class TaskPublisher {
         });
         return { open: [{ name: branch, commit: built.commit, url }], merged: stack.merged };
       }
+      // The build hit a conflict. `entangled` is a task whose change cannot be separated from this one.
       const other = built.entangled === undefined ? undefined : this.#originalTaskId(built.entangled);
       const order = (id: string): number => history.landings.findIndex((one) => one.task === id);
       if (other !== undefined && order(other) < order(task) && !needs.has(other)) needs.add(other);
@@ -208,7 +218,13 @@ class TaskPublisher {
     }
   }
 
-  /** Builds the next commit of the task's branch. `from` is the baseline for its checks. */
+  /**
+   * Builds the task's branch: merges the branches below it where needed, and then cherry-picks the `pending` commits. `pushed` is
+   * the branch's commit on the remote, or null. `Transplant` performs the merges and picks while leaving out the changes of the
+   * run's other tasks.
+   *
+   * Returns the new head as `commit`, and in `from` the commit that its checks are compared with.
+   */
   async #build(
     task: string,
     { tip, landings }: RunHistory,
@@ -231,13 +247,15 @@ class TaskPublisher {
       heads: [head, ...bases.map(({ commit }) => commit)],
       rebase: regeneratingRebase(site, this.#view),
     });
+    // A branch that gets no new work merges its base only to resolve a conflict or after a squash merge.
     const isGrowing = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
     for (const { name, commit } of bases) {
       const squashed: string[] = [];
       for (const last of stack.merged) {
         const shared = await mergeBase(io, objects, head, last);
         const since = await mergeBase(io, objects, head, commit);
-        // These commits were squash-merged. Until the base is merged in, the pull request's diff would show them again.
+        // The branch contains commits of a pull request that was squash-merged. Until the base is merged in, this pull request's
+        // diff would show them again.
         if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
       }
       if (!isGrowing && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
@@ -254,7 +272,10 @@ class TaskPublisher {
     return { ok: true, commit: head, from: isGrowing ? start : (await mergeBase(io, objects, head, bases[0]!.commit))! };
   }
 
-  /** Publishes these tasks and returns their combined stack, without the branches that another of them already includes. */
+  /**
+   * Publishes the tasks in `needs` and returns their combined stack. A task's branch is omitted if another of these tasks depends
+   * on it, and so already includes it.
+   */
   async #publishDependencies(needs: ReadonlySet<string>): Promise<Stack> {
     const stacks = new Map<string, Stack>();
     for (const need of needs) stacks.set(need, await this.publish(need));

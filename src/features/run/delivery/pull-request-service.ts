@@ -24,7 +24,10 @@ export interface RemoteBranch {
   readonly commit: string;
 }
 
-/** Every method throws `ProblemError` on failure. */
+/**
+ * Performs the remote operations for one run. Every method throws `ProblemError` on failure. Pushes and pull requests are refused
+ * while the run is halted.
+ */
 export class PullRequestService {
   readonly target: PullRequestTarget;
   readonly #site: LandSite;
@@ -72,7 +75,9 @@ export class PullRequestService {
     return (await this.#fetch(this.target.pushUrl ?? this.target.remote, branch))?.commit ?? null;
   }
 
-  /** Pushes without force, so that nothing a person pushed is lost. */
+  /**
+   * Pushes `source` without force, so that nothing a person pushed is lost. `next` is the command to suggest if the push fails.
+   */
   async push(source: string, branch: string, next: string = this.#retryCommand): Promise<void> {
     await this.checkHalts();
     const { remote } = this.target;
@@ -89,8 +94,8 @@ export class PullRequestService {
   }
 
   /**
-   * Opens or updates a pull request, preserving people's edits of its description. `openUrl` is the URL of the branch's open pull
-   * request, whose base may change.
+   * Opens or updates a pull request, preserving people's edits of its description. Pass `openUrl` if the branch already has an
+   * open pull request. That one is then updated, including its base branch.
    */
   async publish(draft: Draft, openUrl?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     await this.checkHalts();
@@ -150,6 +155,10 @@ export class PullRequestService {
     }
   }
 
+  /**
+   * Fetches a branch, or the remote's default branch if `branch` is undefined, into a private ref. Returns null if it does not
+   * exist.
+   */
   async #fetch(remote: string, branch: string | undefined): Promise<RemoteBranch | null> {
     const wanted = branch === undefined ? 'HEAD' : `refs/heads/${branch}`;
     const lines = (await this.#run(['git', 'ls-remote', '--symref', '--', remote, wanted], 'git ls-remote')).split('\n');

@@ -56,7 +56,8 @@ export async function pullRequestTarget(
   const base =
     options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
   if (base === '') return refuse('usage', '--base needs the name of a branch', [], `skein pr ${run} --base BRANCH`);
-  // In a fork, the pull request goes to the parent: the remote that the branch tracks, gh's default repository, or `upstream`.
+  // When the user works in a fork, the pull request goes to the parent repository. That is the remote that the branch tracks if
+  // it is not the push remote, or else gh's default repository, or else the remote `upstream`.
   const receiving =
     (tracked === remote ? undefined : tracked) ??
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??

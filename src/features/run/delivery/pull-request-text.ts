@@ -18,8 +18,9 @@ const STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'fail
 type Task = work.TaskRecord;
 
 /**
- * Describes the landed work of a run, or of one `task` with its follow-ups: the request, the changes, the evidence and the cost.
- * Pass `verdicts` if the proposed commit was checked separately from the run.
+ * Describes the landed work of a run: the request, the changes, the evidence and the cost. With `task`, describes only that task
+ * and its follow-ups (tasks created by replies to it, whose `follows` names it). Pass `verdicts` if the proposed commit was
+ * checked separately from the run.
  */
 export function pullRequestText(
   { run, tasks: all }: RunView,
@@ -31,6 +32,7 @@ export function pullRequestText(
   const landed = tasks.filter(({ state }) => state === 'landed');
   const originals = landed.filter(({ follows }) => follows === undefined);
   const more = `\`skein runs show ${run.spec.run}\``;
+  // Formats a section with as many items as fit in `charsMax`. `lead` holds lines to put first, such as a table header.
   const section = (heading: string, items: readonly string[], charsMax = LIST_CHARS_MAX, lead: string[] = []): string[] => {
     let chars = 0;
     const shown = items.filter((item) => (chars += item.length + 1) <= charsMax);
@@ -100,6 +102,7 @@ function reasonText({ kind, detail }: work.ReviewReason): string {
   return `${kind}: ${detail}`;
 }
 
+/** Lists the task's screening flags that were not already shown as review reasons, and its regenerated files. */
 function taskNotes(task: Task): string[] {
   const accepted = new Set(task.accepted?.map(reasonText));
   const flags = (landedAttempt(task)?.flagged ?? []).map(reasonText).filter((flag) => !accepted.has(flag));

@@ -1,6 +1,7 @@
 /**
- * Extends the activities `work.compose` and `work.baseline` for a run that regenerates derived files. The `regenerate` command's
- * output becomes part of the composed commit, so the checks cover it and no second commit is needed after landing.
+ * Extends two activities for a run that regenerates derived files: `work.compose`, which applies a queued change on top of the
+ * commit `onto`, and `work.baseline`, which runs the initial checks. The `regenerate` command's output becomes part of the
+ * composed commit, so the checks cover it and no second commit is needed after landing.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
@@ -42,6 +43,13 @@ export function regenerating(deps: Dependencies, baseline: Baseline): { readonly
   };
 }
 
+/**
+ * Applies the change, runs the command on the result and commits its output. Conflicts are tolerated if they are all in derived
+ * files and the command overwrites them.
+ *
+ * If the command fails, the change is committed without its output. `byChange` then says whether the command succeeds without the
+ * change. `undone` is set if the command's output reverts the whole change.
+ */
 async function compose(
   deps: Dependencies,
   payload: work.ComposePayload,
@@ -83,8 +91,9 @@ async function compose(
 }
 
 /**
- * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. A file may be only partly
- * generated, like a README with a table of contents, and a conflict in its hand-written part is real.
+ * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. `generated` is the
+ * command's result for the tree `ours`, and is compared with its result for `theirs`. The two differ for a conflict in the
+ * hand-written part of a partly generated file, such as a README with a table of contents.
  */
 async function overwritesConflicts(
   generated: Generated,
@@ -95,8 +104,8 @@ async function overwritesConflicts(
   if (!generated.ok || theirs === null) return false;
   const other = await run(theirs);
   if (!other.ok || other.tree === generated.tree) return other.ok;
-  // If the output is not reproducible, for example because of a timestamp, the difference proves nothing and the conflict is
-  // accepted.
+  // The results differ. If the output is not reproducible, for example because of a timestamp, the difference proves nothing and
+  // the conflict counts as resolved.
   const again = await run(ours);
   return again.ok && again.tree !== generated.tree;
 }

@@ -23,6 +23,10 @@ export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
   resume(reply: work.Reply): Promise<Outcome<LiveRun>>;
 }
 
+/**
+ * Sends the message and any new edits from the task's `skein open` checkout, and repeats until the run's committed state has the
+ * reply. In the result, `resumed` is the run if this call had to resume it.
+ */
 export function replyToTask(
   site: ReplySite,
   run: string,
@@ -47,7 +51,8 @@ export function replyToTask(
       const current = findTask(view, task);
       if (view.tasks.some((one) => hasReply(one, id))) {
         const stored = current.messages?.find((one) => one.id === id);
-        // An empty stored text matches anything, because old messages are emptied to fit the record.
+        // The run has a reply with this id, so check that it is the same one. The texts of old messages are emptied to save
+        // space, so an empty stored text matches anything.
         if (stored === undefined || (stored.text !== '' && stored.text !== text))
           throw failure('refused', `nothing was sent: another reply of run ${run} has the id ${id}`, 'use a new id');
         await edits?.markHandedIn();
@@ -77,6 +82,7 @@ export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise
   });
 }
 
+/** A run's committed state, and whether a process has the run open. */
 interface RunState {
   readonly view: RunView;
   readonly live: boolean;

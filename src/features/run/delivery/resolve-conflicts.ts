@@ -15,7 +15,8 @@ import type { ReplySite } from './reply-to-task.ts';
 const POLL_MS = 500;
 
 /**
- * Resolves with the run's view once its branch has the commit. `what` describes the commit in messages. Throws `ProblemError`.
+ * Merges `commit` into the run's branch, and resolves with the run's state afterwards. `what` describes the commit in messages,
+ * and `task` is the preferred task for resolving conflicts. Throws `ProblemError`.
  */
 export type Resolver = (commit: string, what: string, task?: string) => Promise<RunView>;
 
@@ -25,10 +26,11 @@ export function createConflictResolver(site: ReplySite, run: string, options: Re
     const named = preferred === undefined ? undefined : currentTask(before.view.tasks, preferred);
     const current = named?.cancelledBy === undefined ? named : undefined;
     const task = current?.spec.id;
+    // Refuse to merge while an earlier merge waits for a person, or while the preferred task's own work has not landed.
     const blockingTask =
       before.view.tasks.find((one) => one.merge !== undefined && needsPerson(one)) ??
       (current?.state !== 'landed' && current?.merge === undefined ? current : undefined) ??
-      // Resuming the run would also continue these tasks, and spend money on them.
+      // If the run is not live, resuming it would also continue its unfinished tasks, and spend money on them.
       before.view.tasks.find((one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)));
     if (blockingTask !== undefined) throw unfinishedTaskError(before.view.run, blockingTask);
     const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, ...(task === undefined ? {} : { task }) }));

@@ -30,14 +30,14 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
   const review = built.value;
   const { step, fence } = findTaskRecord(before.value.view, request.task)!;
   /**
-   * The number of the session (`sittings`) that received the decision. A session that is just ending ignores it, so it is sent to
-   * the next one too.
+   * The number of the run's session (`sittings`) that received the decision. A session that is just ending ignores a decision, so
+   * the decision is sent again if a new session begins.
    */
   let sentInSession: number | null = null;
   for (let state = before; ;) {
     const { view, live } = state.value;
     const task = findTaskRecord(view, request.task)!;
-    // If an approved change is held again, its step number has advanced.
+    // `step` counts the task's activities. If it has advanced, the decision was applied and the change has been held again.
     const isApplied = task.state !== 'held' || task.step !== step;
     if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, fence);
     if (!live) {
@@ -57,7 +57,10 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
   }
 }
 
-/** Checks that this decision was the one recorded. The run ignores it if another person decided first. */
+/**
+ * Checks that this decision was the one recorded for attempt number `fence`. The run ignores a decision if another person decided
+ * first.
+ */
 function confirmDecision(view: RunView, { run, task, decision, comment }: work.Review, fence: number): Outcome<RunView> {
   const { state, attempts } = findTaskRecord(view, task)!;
   const { approval, violations } = attempts.find((attempt) => attempt.fence === fence)!;

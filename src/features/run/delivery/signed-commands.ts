@@ -1,5 +1,5 @@
 /**
- * Signs the commands that a person sends to a live run over its control socket. An HMAC proves that the sender can read the run's
+ * Signs the commands that a person sends to a live run over its command socket. An HMAC proves that the sender can read the run's
  * key, which agents cannot.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';

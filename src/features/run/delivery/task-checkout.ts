@@ -36,7 +36,8 @@ export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task
   const { commit } = latestWork(run, task);
   if (existsSync(path)) {
     if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true };
-    await git(path, 'add', '--all'); // lets the checkout below remove submitted files that no longer exist
+    // Stage everything, so that the checkout below also removes new files that were already submitted.
+    await git(path, 'add', '--all');
     await git(path, 'checkout', '--quiet', '--force', '--detach', commit);
   } else await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
   await git(site.repository, 'update-ref', ref, commit);
@@ -44,8 +45,8 @@ export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task
 }
 
 /**
- * Commits the checkout's new edits. Returns null if there is no checkout or no new edit, and throws `ProblemError` if the edits
- * conflict with newer work.
+ * Commits the checkout's new edits, merged with the task's latest work. Returns null if there is no checkout or no new edit, and
+ * throws `ProblemError` if the edits conflict with newer work.
  */
 export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<Edits | null> {
   const { io, repository, places } = site;
@@ -89,6 +90,10 @@ async function listCheckouts(site: CheckoutSite, run: string): Promise<ReturnTyp
   return existsSync(path) ? (await readdir(path)).map((slug) => checkoutLocation(site, run, slug)) : [];
 }
 
+/**
+ * Returns the checkout's directory and its marker ref. `slug` is the file-safe id of the task, or of the original task for a
+ * follow-up. With '', the path is the directory of all the run's checkouts.
+ */
 function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): { readonly path: string; readonly ref: string } {
   return { path: join(places.home, 'checkouts', run, slug), ref: `refs/skein/${run}/${slug}/checkout` };
 }

@@ -1,7 +1,7 @@
 /**
- * Skein's built-in goal pack. A goal finds work in a repository when no task was written. Some goals run by default and others
- * only on request. Agents that need no model do the work, and compilers, linters and the repository's tests judge it. The pack
- * uses only Skein's public API.
+ * Skein's built-in set ("pack") of goals. A goal finds work in a repository when no task was written. Some goals run by default
+ * and others only on request. Their agents are ordinary programs that need no model, and compilers, linters and the repository's
+ * tests verify the changes. The pack uses only Skein's public API.
  */
 import type { GoalPack } from './engine/goal-types.ts';
 import { codemod } from './codemod/goal.ts';

@@ -1,7 +1,14 @@
 /**
  * The part of the run's actor that takes one attempt through its steps: prepare a workspace, run the agent, collect ("take") its
  * diff, and vet the diff with quick checks before it enters the landing queue. Each step is an activity whose outcome arrives at
- * an `on...` method. A `fence` is the attempt number, and rivals are agents that compete on one task.
+ * an `on...` method.
+ *
+ * Terms used here:
+ * - `fence` is the attempt number, and the "tip" is the head of the run's branch.
+ * - A task's `session` is the agent program's own conversation, which a later attempt can resume. It is not a session of the run.
+ * - `metered` is the usage that a running agent has reported so far.
+ * - Rivals take turns on one task in a `round`, all from the same base commit.
+ * - Two kinds of attempt run no agent: a git merge (`automatic`) and a person's edits (`editedBy`).
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -42,7 +49,12 @@ export class Attempts {
     this.#retries = retries;
   }
 
-  /** Starts a new attempt by preparing its workspace. `budget` is the amount reserved for it, or null if there is no budget. */
+  /**
+   * Starts a new attempt by preparing its workspace. `budget` is the amount reserved for it, or null if there is no budget.
+   *
+   * The scheduler's route names the agent and gives the reason for choosing it (`why`). `tier` is 1 for a first attempt, 2 for
+   * the same agent's retry and 3 for a fresh start. `again` is the earlier attempt whose diff a retry continues from.
+   */
   start(task: work.TaskRecord, { agent, tier, again, why }: Route, budget: number | null): void {
     const run = this.#state.active;
     const { spec, tip, tipBaseline } = run;
@@ -54,6 +66,7 @@ export class Attempts {
     const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
     const before = task.attempts.at(-1);
     const resumed = before?.resumable === true ? before : null;
+    // The commit whose edits the workspace starts with, or null for a clean tree.
     const from = (edit ?? resumed ?? again)?.change ?? merged?.start ?? null;
     const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : before?.baseline;
     const attempt = {
@@ -63,7 +76,8 @@ export class Attempts {
       ...coauthorsField(run, agent, resumed ?? again),
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };
-    // Only the agent that began a session can resume it.
+    // Keep the agent's session if the same agent continues its own work. Also keep it for the first attempt of a follow-up task
+    // and after an automatic merge, where the session comes from the original task.
     const continues = (resumed !== null || (tier === 2 && !hasRivals)) && before?.agent === agent;
     const session =
       continues || (before === undefined ? task.follows !== undefined : before.automatic === true) ? task.session : null;
@@ -86,7 +100,10 @@ export class Attempts {
     );
   }
 
-  /** Starts an attempt in which git merges without an agent. Returns `agent`, whose session the task keeps for later attempts. */
+  /**
+   * Starts an attempt in which git merges `task.merge.commit` into the tip, without an agent. The `work.baseline` activity
+   * performs the merge and checks the incoming commit. Returns `agent`, whose session the task keeps for later attempts.
+   */
   startMerge(task: work.TaskRecord, agent: string): string {
     const { active: run, now } = this.#state;
     const fence = task.fence + 1;
@@ -107,6 +124,10 @@ export class Attempts {
     return agent;
   }
 
+  /**
+   * Queues a clean merge for landing. After conflicts, or if a person's reply or edits are waiting, the task becomes ready for
+   * another attempt.
+   */
   #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
     const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
     const { base, start, conflicts, conflictsTotal } = prepared;
@@ -150,10 +171,11 @@ export class Attempts {
     const task = this.#state.tasks.get(id);
     if (task?.fence === fence && (task.state === 'working' || isWaitingForTurn(task)))
       this.#state.putTask({ ...task, state: why === '' ? 'working' : 'preparing', detail: why });
-    // The agent was dispatched before the run began to stop.
+    // If the run began to stop after the agent was dispatched, do not let the agent start.
     if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true);
   }
 
+  /** Charges the agent's cost and starts collecting its diff. The diff is collected even if the agent failed. */
   onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     const { value } = outcome;
@@ -164,13 +186,16 @@ export class Attempts {
         ? {}
         : { said: value.said.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
     const interrupted = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
+    // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
     const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
     const violations = [...touched, ...(value.violations ?? [])];
+    // `provider` is set if the model provider rejected the agent because of a rate limit, a quota or its login.
     if (value.provider !== undefined && violations.length === 0)
       return this.#interrupt(interrupted, cost, this.#metering.providerRefused(attempt.agent, value.provider));
     this.#state.rateLimits.recordSuccess(attempt.agent, this.#state.now);
     if (value.over !== undefined && value.over.scope !== 'attempt') {
-      // A shared limit was reached, so the attempt is interrupted and does not count as failed.
+      // The exceeded limit (`over`) applies to more than this attempt, so the attempt is interrupted and does not count as
+      // failed.
       const detail = formatExceededLimit(value.over, this.#state.active.spec.run);
       this.#stopping.stop('limit', detail, false);
       return violations.length === 0
@@ -192,6 +217,10 @@ export class Attempts {
     this.#state.perform({ ...task, state: 'taking' }, 'take', 'work.take', 'idempotent', payload);
   }
 
+  /**
+   * Handles the collected and screened diff. Depending on the result, the attempt goes on to vetting, fails, waits for a person's
+   * reply or ends without a change. A null result means that the workspace no longer exists.
+   */
   onTake(task: work.TaskRecord, outcome: Outcome<work.TakeResult | null>): void {
     if (outcome.status !== 'done') {
       // The agent's work is paid for and still in its workspace, so keep it to be collected later.
@@ -211,9 +240,12 @@ export class Attempts {
     if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
     const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
     const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
-    // Only user-written tasks are held if the agent admits to unfinished work. A goal measures its tasks itself.
+    // If the agent's last message admits to unfinished work, hold the change. This applies only to user-written (`given`) tasks,
+    // because a goal evaluates its own tasks.
     const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
     const review = boundedReasons([...holds, ...admissions, ...(outcome.value.review ?? [])]);
+    // A change that is ranked automatically (`competes`) cannot wait for a person, so its review reasons reject it unless they
+    // are allowed.
     const unattended = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
@@ -233,7 +265,8 @@ export class Attempts {
       filesTotal,
       violations,
     };
-    // A message sent with a person's edits is meant for the agent, which then continues from those edits.
+    // If a person sent a message along with their edits, the message is for the agent. Mark it as a new reply, so that the agent
+    // continues from those edits.
     const editFields = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
     const next = { ...withAttempt(task, taken), ...editFields };
     if (onlyEmpty(violations) && !this.#state.competes(task) && awaitsReply(this.#state.active, task, outcome.value))
@@ -252,6 +285,10 @@ export class Attempts {
     this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
   }
 
+  /**
+   * Handles the result of the quick checks. A change that passes goes to the reviewer agent if one applies, waits for its rivals'
+   * attempts if it has rivals, and otherwise enters the landing queue.
+   */
   onVet(task: work.TaskRecord, outcome: Outcome<work.VetResult>): void {
     const attempt = lastAttempt(task);
     if (outcome.status === 'refused' && outcome.refusal.reason === 'denied') {
@@ -259,7 +296,8 @@ export class Attempts {
       return this.#retries.attemptFailed(task, attempt, 'refused', violations, failureText({ violations }));
     }
     if (outcome.status !== 'done') {
-      // The edits are still in the workspace, so they are collected and vetted again, after a resume if the run has stopped.
+      // Vetting did not complete. The edits are still in the workspace, so a `ready` task collects and vets them again. If the
+      // run has stopped, that happens after it is resumed.
       const stopped = outcome.status === 'cancelled';
       const errors = task.errors + (stopped ? 0 : 1);
       const interruptions = task.interruptions + (stopped ? 1 : 0);
@@ -299,7 +337,8 @@ export class Attempts {
    */
   #interrupt(task: work.TaskRecord, cost: number | null, detail: string): void {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
-    // Rivals must all start from the same base, and a recorded agent always replays from the start, so neither can resume.
+    // Two cases cannot resume. Rivals must all start from the same base, and a `recorded` agent replays a recording from its
+    // start.
     const resumable = !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, attempt.agent)?.kind !== 'recorded';
     const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
     if (resumable) return this.take(next);
@@ -323,8 +362,9 @@ export class Attempts {
   }
 
   /**
-   * Ends an attempt that produced no result, which does not count as the agent's failure. The task is retried a bounded number of
-   * times. `charged` is the cost if the caller has already charged it.
+   * Ends an attempt whose activity did not complete, because of a cancellation, a crash or an infrastructure error. This does not
+   * count as the agent's failure. The task is retried until it reaches `ERRORS_MAX` or `INTERRUPTIONS_MAX`. `charged` is the
+   * attempt's cost if the caller has already charged it.
    */
   #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
     const last = lastAttempt(task);
@@ -347,7 +387,8 @@ export class Attempts {
     }
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
     this.#retries.discardWorkspace(task);
-    // An attempt whose agent never started is dropped, except that a rival keeps it as the record of its turn.
+    // An attempt whose agent never started is removed from the task. For rivals it is kept, to record that the agent has had its
+    // turn.
     const next =
       began || ended || this.#state.hasRivals(task)
         ? withAttempt(task, attempt)

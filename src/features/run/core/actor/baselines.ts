@@ -12,7 +12,8 @@ import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 
-export const BASELINE_FENCES_PER_SESSION = 16; // fencing tokens per session: enough for the retries after errors and cancellations
+// Each session of the run has its own range of this many fencing tokens for the baseline activity, enough for its retries.
+export const BASELINE_FENCES_PER_SESSION = 16;
 
 export class Baselines {
   readonly #state: RunState;
@@ -25,7 +26,7 @@ export class Baselines {
 
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     const payload = baselinePayload(this.#state.active, this.#state.now);
-    // Landings wait for it, so it may start while a halt is draining the run.
+    // Landings wait for a remeasurement, so it is marked `reduces`, which lets it start while a halt is draining the run.
     const options = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',
@@ -38,6 +39,10 @@ export class Baselines {
     });
   }
 
+  /**
+   * Stores the baseline and lets work begin. If the activity did not complete, it is retried a limited number of times; `fence`
+   * modulo `BASELINE_FENCES_PER_SESSION` counts the tries in this session.
+   */
   onBaseline(fence: number, outcome: Outcome<work.BaselineResult>): void {
     const run = this.#state.active;
     const retryable = outcome.status === 'failed' && outcome.retryable;
@@ -94,7 +99,7 @@ export class Baselines {
   onRemeasured(outcome: Outcome<work.BaselineResult>): void {
     const run = this.#state.active;
     const { fence, tip } = run.remeasure!;
-    // The tip moved in the meantime, because a landing that a crash had interrupted completed. Measure it again.
+    // The tip moved while the checks ran, because a landing that a crash had interrupted has now completed. Measure the new tip.
     if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status === 'done') {
       this.#state.putRun({ ...run, tipBaseline: toTipBaseline(outcome.value), remeasure: { state: 'done', fence } });

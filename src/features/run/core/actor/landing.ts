@@ -3,6 +3,13 @@
  * the queue. A check of one commit therefore covers every change up to it, and if it passes, they land together in one update of
  * the branch. If it fails, prefixes are checked until the first bad change is directly on the tip of the branch. Only the head of
  * the queue is ever rejected, and only by its own check. The changes behind it are then composed again.
+ *
+ * A queued task's entry is `task.landing`. Its `stage` goes from `waiting` through `composing`, `composed`, `checking` and
+ * `checked` to `landing`, or to `conflicted` if the change does not apply. `onto` is the commit that the change is applied on,
+ * `commit` is the result ('' until then), and `found` holds what its check reported besides violations.
+ *
+ * "Regeneration" is the run's optional command that rewrites derived files while a change is composed. The run's `reason`
+ * `landing-refused` means that nothing more can land in this session.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -83,6 +90,7 @@ export class Landing {
       const { ok: _ok, ...composed } = value;
       return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed', ...composed } });
     }
+    // `undone` means that regenerating the derived files reverted the whole change.
     const violations = value.undone === true ? [UNDONE_BY_REGENERATION] : [];
     this.#state.putTask({
       ...task,
@@ -116,6 +124,10 @@ export class Landing {
     });
   }
 
+  /**
+   * Handles the attempt to move the branch to this task's commit. If the branch was moved outside Skein, the queue is composed
+   * again on its new tip. The run stops if the branch was deleted, has lost landed commits or keeps moving.
+   */
   onLand(task: work.TaskRecord, outcome: Outcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const run = this.#state.active;
@@ -156,9 +168,9 @@ export class Landing {
   }
 
   /**
-   * Resets changes that were compared with an outdated baseline, so that they are compared again. Verdicts are cached by tree, so
-   * no check runs twice. A failure is kept until its change reaches the head of the queue, because it only guides the search for
-   * the bad change until then.
+   * Resets changes whose check was compared with an outdated baseline, so that they are compared again. Verdicts are cached by
+   * tree, so no command runs twice. An outdated failure is kept until its change reaches the head of the queue. Until then the
+   * failure rejects nothing, and only guides the search for the bad change.
    */
   #dropStaleVerdicts(): void {
     const run = this.#state.active;
@@ -178,6 +190,7 @@ export class Landing {
     if (entry.stage === 'conflicted') {
       this.#state.dequeue(id);
       this.#recompose(0);
+      // A `conflicted` entry without conflicting files is a change that had no effect on the tip.
       if (entry.conflicts.length === 0) {
         const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
         const tried = queuedAttempt(task, entry);
@@ -217,11 +230,12 @@ export class Landing {
         );
       return this.#decideHead();
     }
-    // Changes behind a failed commit will be composed again, so their check slots are better used to find the bad change.
+    // Changes behind a failed commit will be composed again. Cancel their checks, which frees slots for finding the bad change.
     const firstFailing = this.#state.queued().findIndex((one) => isBlockedByCheck(run, one));
     if (firstFailing >= 0) this.#cancelChecks(firstFailing + 1, this.#state.queue.length);
   }
 
+  /** Starts composing the first change that is waiting, and then starts checks. */
   #composeAndCheck(): void {
     const { cancelling, tip } = this.#state.active;
     if (cancelling) return;
@@ -247,6 +261,10 @@ export class Landing {
     this.#state.perform(composing, 'compose', 'work.compose', 'idempotent', payload);
   }
 
+  /**
+   * Fills the free check slots, which running probes also occupy. `nextCheck` chooses which commit to check, based on each
+   * change's risk of rejection.
+   */
   #startChecks(): void {
     const run = this.#state.active;
     let slots = run.spec.limits.checksMax - this.#state.runningChecks();
@@ -262,6 +280,7 @@ export class Landing {
       const task = batch[at]!;
       const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
       const { found: _earlier, ...entry } = task.landing!;
+      // `early` marks a check that may lack dependencies, because only the check of an earlier change may download them.
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
       const landing = { ...entry, stage: 'checking' as const, against: currentTipBaseline(run).blob.sha256, early };
       this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
@@ -296,6 +315,7 @@ export class Landing {
     }
   }
 
+  /** Starts moving the branch to the commit of `last`, which lands it and all changes before it. */
   #land(last: work.TaskRecord): void {
     const { spec, tip } = this.#state.active;
     const entry = last.landing!;
@@ -327,20 +347,24 @@ export class Landing {
   }
 
   /**
-   * Records a landed batch. `commits` are the commits now on the branch, which are copies of the checked ones with final
-   * messages.
+   * Records a landed batch, and updates the baseline to the results of the new tip. `commits` are the commits now on the branch.
+   * They are copies of the checked commits with final messages, so their ids differ, and the next queued change is pointed to the
+   * new tip.
    */
   #recordBatchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
     const { commit: draft, tree, found } = last.landing!;
     const tip = commits[batch.length - 1]!;
+    // Marks one task as landed at `commit`, and writes the ledger entry. `checkedAs` is the commit that `verdicts` describe. Only
+    // a task whose own commit was checked gets evidence, such as the tests that verify it.
     for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
     const run = this.#state.active;
     const merged = last.merge?.prepared?.baseline;
     const tipBaseline =
       found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
-    if (found === undefined) this.#baselines.remeasure(tree); // the results were lost, or an earlier release ran the check
+    // The check's results were lost, or an earlier release of Skein ran the check.
+    if (found === undefined) this.#baselines.remeasure(tree);
     const behind = this.#state.queued()[0];
     if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
   }
@@ -359,6 +383,7 @@ export class Landing {
     const completion = completionEvidence(attempt, checkedItself ? entry.found : undefined);
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
+    // If losing rivals fixed findings that the winner did not, a follow-up task is created for those findings.
     const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
@@ -394,7 +419,10 @@ export class Landing {
     this.#state.effects.audit({ kind: 'effect', body });
   }
 
-  /** Returns a batch that did not land to the queue, with its last commit still marked as checked. */
+  /**
+   * Returns a batch that did not land to the queue, with its last commit still marked as checked. `errors` becomes the last
+   * task's count of consecutive infrastructure errors.
+   */
   #requeueBatch(last: work.TaskRecord, errors: number): void {
     for (const one of this.#batchEndingAt(last)) {
       const stage = one.spec.id === last.spec.id ? 'checked' : 'composed';

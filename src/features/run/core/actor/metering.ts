@@ -1,6 +1,6 @@
 /**
- * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent or a provider
- * rejects further requests. Costs are in micro-units.
+ * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent or a model provider
+ * rejects further requests. Costs are in millionths of a USD, and `fence` is the attempt number.
  */
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -27,8 +27,9 @@ export class Metering {
   }
 
   /**
-   * Charges the task's last attempt, or its `reviewer` if given, and returns the cost. An unreported cost counts as the agent's
-   * declared price or as unknown (null), never as zero.
+   * Charges the cost of the task's last attempt, or of the review of that attempt if `reviewer` is given, and returns the cost.
+   * If the agent reported no cost, its declared price is charged. Without a price the cost is unknown (null), never zero. `over`
+   * is the limit that ended the agent, if any.
    */
   charge(
     task: work.TaskRecord,

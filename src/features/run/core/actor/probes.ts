@@ -13,7 +13,7 @@ import { getId, isOver } from '../records.ts';
 import { regularAgents } from '../../plan/core/routing/eligibility.ts';
 import type { RunState } from './run-state.ts';
 
-const PROBE_TRIES_MAX = 3; // per session (a `skein run` or `skein resume`); the record counts sessions in `sittings`
+const PROBE_TRIES_MAX = 3; // per session of the run; `run.sittings` is the number of sessions so far
 
 export class Probes {
   readonly #state: RunState;
@@ -22,7 +22,10 @@ export class Probes {
     this.#state = state;
   }
 
-  /** Starts the next waiting probe. `first` probes run alongside the tasks, and `last` probes only once all tasks have ended. */
+  /**
+   * Starts the next waiting probe. A probe whose `when` is `first` runs alongside the tasks, and one whose `when` is `last` only
+   * once all tasks have ended.
+   */
   startNext(): void {
     const { spec, phase, deadline } = this.#state.active;
     const probes = [...this.#state.probes.values()];
@@ -45,6 +48,10 @@ export class Probes {
     this.#state.effects.perform(key, { name: 'work.probe', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
   }
 
+  /**
+   * Stores a probe's result and adds the tasks that it found. A probe that did not complete is retried, and `fence` counts its
+   * tries.
+   */
   onProbe(name: string, fence: number, outcome: Outcome<work.ProbeResult>): void {
     const probe = this.#state.probes.get(name);
     assert(probe, `an outcome came for the unknown probe ${name}`);
@@ -62,6 +69,7 @@ export class Probes {
     }
     const { value } = outcome;
     const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
+    // The user's agents that no user-written (`given`) task names compete on the found tasks too.
     const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), given);
     const { tasks, refused } = admitFoundTasks(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), extraRivals);
     const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });

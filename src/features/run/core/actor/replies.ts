@@ -1,7 +1,10 @@
 /**
- * The part of the run's actor that handles a person's reply to a task, in any state. A running step finishes first. The task's
- * agent then continues from its change and its session, so nothing lands before the agent has seen the reply. A reply to a landed
- * task creates a follow-up task, as does each request to merge newer commits.
+ * The part of the run's actor that handles a person's reply to a task, in any state. A reply carries a message, the person's own
+ * edits, or a request to merge newer commits into the run's branch.
+ *
+ * A running step of the task finishes first. The agent then continues from its change and its conversation (`session`), so
+ * nothing lands before the agent has seen the reply. A landed task is never changed. A reply to it, like each merge request,
+ * creates a follow-up task, whose `follows` names the original task.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
@@ -21,6 +24,10 @@ export class Replies {
     this.#landing = landing;
   }
 
+  /**
+   * Stores a reply on the newest follow-up of the task that it names. Duplicates and replies that the run cannot accept are
+   * ignored.
+   */
   receive(reply: work.Reply): void {
     const { run, now } = this.#state;
     const tasks = [...this.#state.tasks.values()];
@@ -51,8 +58,9 @@ export class Replies {
   }
 
   /**
-   * Queues a merge as a follow-up, or makes it this task's own merge if it replaces a failed merge or a task that has not
-   * started.
+   * Adds a merge request to the task's `merges`, each of which becomes a follow-up task once the task has landed. In two cases
+   * the task performs the merge itself instead: the request `replaces` the task's own merge, which was given up (`open`), or it
+   * replaces the work of a task that has not started.
    */
   #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
     const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
@@ -63,12 +71,17 @@ export class Replies {
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
+  /**
+   * Takes the task out of the landing queue or review, resets its failure counts, and lets it start a new attempt that reads the
+   * reply.
+   */
   #reopen(id: string): void {
     if (this.#state.tasks.get(id)!.landing !== null) this.#landing.withdraw(id);
     const task = this.#state.tasks.get(id)!;
     const last = task.attempts.at(-1);
     const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};
-    // An attempt whose edits were lost cannot be resumed, because its session describes files that no longer exist.
+    // An attempt cannot be resumed if its change contains a secret or its edits were lost. The agent's session would describe
+    // files that no longer exist.
     const resumable =
       last !== undefined && !hasSecret(last.violations) && (last.outcome !== 'interrupted' || last.change !== null);
     const endedAt = last?.endedAt ?? this.#state.now;
@@ -92,6 +105,10 @@ export class Replies {
       if (other.state === 'blocked') this.#state.putTask({ ...other, state: 'waiting', detail: '' });
   }
 
+  /**
+   * Creates the follow-up of a landed task, with an id such as `task.2`. The follow-up handles `merge` if given, and otherwise
+   * the pending reply. It takes over the remaining merge requests.
+   */
   #followUp({ merges = [], ...task }: work.TaskRecord, merge?: work.MergeRequest): void {
     const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
     const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));

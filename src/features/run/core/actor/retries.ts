@@ -1,9 +1,11 @@
 /**
  * The part of the run's actor that decides what follows an attempt that did not land: a retry, escalation to the senior agent,
- * the next rival or candidate, or giving up on the task. A task that is given up gets the state `open`.
+ * the next rival or candidate, or giving up on the task. The senior is an optional agent that gets one final attempt after the
+ * regular attempts have failed. A task that is given up gets the state `open`.
  *
- * Rivals are agents that take turns on one task from the same base commit. Their best change (candidate) is queued, and the next
- * best follows if it is rejected.
+ * Rivals take turns on one task from the same base commit, in a `round`. `round.left` lists the agents that still have a turn,
+ * and `round.since` is the task's last attempt number (`fence`) before the round. A rival's change that passes the quick checks
+ * is a candidate. The best candidate is queued for landing, and the next best follows if it is rejected.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { withMessage } from '../../agents/core/conversation.ts';
@@ -25,6 +27,10 @@ export class Retries {
     this.#state = state;
   }
 
+  /**
+   * Records a failed or rejected attempt, and decides what the task does next. `failure` is the text that the next attempt's
+   * agent receives.
+   */
   attemptFailed(
     task: work.TaskRecord,
     before: work.AttemptRecord,
@@ -41,7 +47,7 @@ export class Retries {
     };
     const tried = withAttempt(task, attempt);
     const hasRivals = this.#state.hasRivals(task);
-    // Only a failure of the agent's program counts towards pausing it; a rejected change does not.
+    // An agent that keeps failing is paused. Only a failure of its program counts towards that; a rejected change does not.
     if (outcome === 'agent-failed') this.#state.failing.recordFailure(attempt.agent, failure, this.#state.now);
     const { agents, limits, run } = this.#state.active.spec;
     const failures = hasRivals ? maxRivalFailures(agents, tried) : task.failures + (attempt.automatic === true ? 0 : 1);
@@ -56,15 +62,21 @@ export class Retries {
       violations[0] === undefined
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
         : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
+    // A rival that fails before the landing queue ends its turn. A candidate that the queue rejected is replaced by the next
+    // best.
     if (hasRivals) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
-    // A person's rejected edits go to an agent only on request, because that costs money.
+    // Give up if the senior agent has failed too, or if the rejected change was a person's own edits. Such edits go to an agent
+    // only on request, because that costs money.
     if (task.escalated === true || attempt.editedBy !== undefined) return this.giveUp(next, 'open', detail);
     if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
     if (seniorFor(this.#state.active.spec, task.spec) === undefined) return this.giveUp(next, 'open', detail);
     this.#state.putTask({ ...next, state: 'ready', detail, escalated: true });
   }
 
-  /** Pauses the task until a person answers the agent's question. This is not a failure, and the edits and session are kept. */
+  /**
+   * Pauses the task until a person answers the question in the agent's last message (`said`). This is not a failure, and the
+   * agent's edits and conversation are kept.
+   */
   awaitReply(task: work.TaskRecord, before: work.AttemptRecord): void {
     const { now } = this.#state;
     const { agent, fence, said = '', filesTotal, change } = before;
@@ -83,7 +95,7 @@ export class Retries {
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
-  /** The agent has no change to propose. That is not a failure, and a retry would not help. */
+  /** Ends an attempt in which the agent had no change to propose. That is not a failure, and a retry would not help. */
   noChangeFound(task: work.TaskRecord, before: work.AttemptRecord): void {
     const next = withAttempt(task, { ...before, outcome: 'nothing', violations: [], endedAt: this.#state.now });
     if (task.workspace !== null) this.discardWorkspace(task);
@@ -129,6 +141,7 @@ export class Retries {
     }
   }
 
+  /** Starts removing the last attempt's workspace. `reduces` lets this run even while a halt is draining the run. */
   discardWorkspace(task: work.TaskRecord): void {
     const { fence } = lastAttempt(task);
     const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence, ...followsField(task) };

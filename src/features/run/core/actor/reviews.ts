@@ -1,6 +1,9 @@
 /**
  * The part of the run's actor that handles review. It runs the optional reviewer agent, holds changes that need a person's
  * review, and applies that person's approval or rejection.
+ *
+ * `task.reviewer` is set until the reviewer agent has finished with the change, and contains the budget reserved for it.
+ * `task.metered` is the usage that the reviewer has reported so far.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -52,7 +55,11 @@ export class Reviews {
   }
 
   /**
-   * Handles the reviewer agent's result. The reviewer can hold a change but not reject it, and an unclear answer holds it too.
+   * Handles the reviewer agent's result and charges its cost. The reviewer can hold a change for a person but cannot reject it,
+   * and an unclear answer holds it too. Either way the change is queued for its checks.
+   *
+   * The review is repeated later if it was interrupted, if the model provider rejected it (`provider`), or if it exceeded a limit
+   * that applies to more than one attempt (`over`).
    */
   onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
     const reviewer = this.#state.active.spec.reviewer!;
@@ -107,8 +114,8 @@ export class Reviews {
   }
 
   /**
-   * Applies a person's decision about a held change. With `reopen`, a run that has ended starts a new session (counted in
-   * `sittings`) in which approved changes land but no agent starts.
+   * Applies a person's decision about a held change. If the run has ended, the decision is ignored unless `reopen` is set. The
+   * run then starts a new session in the `draining` phase, in which approved changes land but no agent starts.
    */
   onDecision({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
     const held = this.#state.tasks.get(id);

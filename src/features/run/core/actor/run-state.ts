@@ -21,17 +21,21 @@ import { eligibleAgents } from '../../plan/core/routing/eligibility.ts';
 import { standingsField } from '../../history/core/standings.ts';
 
 /**
- * A kind of activity of a task. `take` collects the agent's diff, `vet` runs quick checks on it, and `compose` applies it to the
- * queue.
+ * A kind of activity of a task. `take` collects the agent's diff, `vet` runs quick checks on it, and `compose` applies it on top
+ * of the landing queue. The task record's numeric `step` field is different: it counts the task's activities.
  */
 export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
 
 const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
 
 export class RunState {
+  /** Circuit breakers that pause an agent whose program keeps failing. */
   readonly failing: FailingAgents = new FailingAgents();
   rateLimits: RateLimits = new RateLimits();
-  /** The earliest time at which agents may start. It delays them after a crash, because the resume may set a lower budget. */
+  /**
+   * The earliest time at which agents may start. After a crash, agents are delayed briefly in case a resume arrives that lowers
+   * the budget.
+   */
   startsAt: Millis = 0;
   #run: work.RunRecord | null = null;
   #tasks: Map<string, work.TaskRecord> = new Map();
@@ -142,8 +146,8 @@ export class RunState {
   ): void {
     const next = { ...task, step: task.step + 1 };
     this.putTask(next);
-    // Halting an agent stops only the steps that start its programs. Later steps are marked `reduces`, so finished work still
-    // lands, even while a halt drains the run.
+    // `scopes` lists the halt scopes that block an activity. Only the steps that start the agent's programs get the agent's
+    // scopes. Later steps are marked `reduces`, which lets them run while a halt drains the run, so finished work still lands.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
     const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
@@ -163,15 +167,17 @@ export class RunState {
   }
 
   /**
-   * Whether the task's changes are ranked automatically, among rival agents or by a goal's judge. They cannot be held for review.
+   * Whether the task's changes are ranked automatically, among rival agents or by a goal's judge. Such changes cannot be held for
+   * review.
    */
   competes(task: work.TaskRecord): boolean {
     return this.hasRivals(task) || task.spec.judge.length > 0;
   }
 
   /**
-   * Returns the agents that may make the task's next attempt. A task that Skein found itself never goes to an agent that the user
-   * named for a specific task.
+   * Returns the agents that may make the task's next attempt. A task that a probe found (not `given` by the user) skips the
+   * agents that the user named for specific tasks, unless the task lists rivals or was escalated to the senior agent. An agent
+   * with `only` set belongs to a goal, and stays eligible.
    */
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
     const author = this.authorFor(task);
@@ -188,8 +194,8 @@ export class RunState {
   }
 
   /**
-   * Returns the agent whose session a pending reply continues, or undefined if there is no reply or no agent has worked on the
-   * task.
+   * If a person's reply or edits are waiting, returns the agent of the task's last attempt, which must continue the conversation.
+   * Otherwise returns undefined.
    */
   authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
     if (!hasPendingInput(task)) return undefined;
@@ -215,7 +221,10 @@ export class RunState {
     return this.#queue.filter((id) => this.#tasks.get(id)!.landing!.stage === 'checking').length;
   }
 
-  /** Records in the ledger the configuration of a resumed session. `sittings` counts the sessions of the run. */
+  /**
+   * Records in the ledger the configuration of a resumed session, including the agents' reputations (`standings`). `sittings`
+   * counts the sessions of the run.
+   */
   auditSession(policy: work.PolicyInForce | undefined): void {
     const { spec, sittings } = this.active;
     const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };

@@ -4,6 +4,10 @@
  *
  * An agent that keeps failing is paused and then gets one trial attempt. If that fails too and no other agent can take its tasks,
  * the run stops.
+ *
+ * A `Route` is the choice of an agent for a task, with the reason (`why`). An `Allotment` is the budget that one attempt may
+ * reserve, or the reason why it must wait or cannot be afforded. A task whose `reviewer` is set needs the reviewer agent next
+ * instead of a new attempt.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import {
@@ -33,12 +37,15 @@ import type { Reviews } from './reviews.ts';
 interface DispatchState {
   /** The number of free agent slots. */
   free: number;
+  /** The number of tasks that are ready to start. */
   ready: number;
+  /** The number of running attempts and reviews, by agent name. */
   readonly running: Map<string, number>;
-  /** Cached budget allotments by agent name, with the reviewer's under null. Every start clears the cache. */
+  /** Cached budget allotments by agent name. The reviewer's allotment has the key null. Every start clears the cache. */
   readonly allotments: Map<string | null, Allotment>;
 }
 
+/** Whether an agent may start with the given budget, must wait, or cannot start at all, which is a reason to stop the run. */
 type Admission =
   | { readonly kind: 'go'; readonly budget: number | null }
   | { readonly kind: 'wait'; readonly obstacle: string }
@@ -62,6 +69,7 @@ export class Scheduler {
   /** Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as the limits allow. */
   startReady(): void {
     const run = this.#state.active;
+    // These tasks must not start while a check is unusable, because their changes could not be verified.
     const gated = gatedTasks(run, this.#state.tasks.values());
     for (const task of this.#state.tasks.values()) {
       if (task.state !== 'waiting' && task.state !== 'ready') continue;
@@ -91,6 +99,7 @@ export class Scheduler {
 
   /** Starts ready tasks in scheduling order, which puts the critical path first. */
   #dispatch(run: work.RunRecord): void {
+    // `agentsElsewhere` is the number of additional agent slots on remote machines.
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
     const load: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
     for (const task of this.#state.tasks.values()) {
@@ -176,8 +185,8 @@ export class Scheduler {
   }
 
   /**
-   * Decides whether the agent may start now. After `go` the caller must start it, because a paused agent is granted only one
-   * trial.
+   * Decides whether the agent may start now, given its concurrency limit, the budget and its recent failures. After `go` the
+   * caller must start the agent, because this call uses up a paused agent's single trial.
    */
   #admit(agent: string, task: work.TaskRecord, load: DispatchState): Admission {
     const { active: run, now } = this.#state;
@@ -194,6 +203,7 @@ export class Scheduler {
     const over =
       allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
     if (over !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(over, run.spec.run) };
+    // Null lets the agent start, and a number is the time at which its pause ends.
     const failing = this.#state.failing.admit(agent, now);
     if (failing === 'give up')
       return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };

@@ -22,6 +22,7 @@ export class Sessions {
     this.#baselines = baselines;
   }
 
+  /** Creates the records of a new run, writes its configuration to the ledger, and starts the baseline checks. */
   begin(spec: work.RunSpec): void {
     if (this.#state.run !== null) return; // a host has one run, so a duplicate is ignored
     const problem = taskOrderProblem(spec.tasks);
@@ -55,6 +56,10 @@ export class Sessions {
     this.#baselines.start(1);
   }
 
+  /**
+   * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session is only
+   * for a person's reply to one task, and other abandoned tasks are not retried.
+   */
   resume({ limits, policy, tipTree, standings, reply }: work.Resume): void {
     const run = this.#state.run;
     if (run === null) return;
@@ -68,7 +73,7 @@ export class Sessions {
         limits,
         agents: standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
       },
-      // Activities that are still being cancelled come back as interruptions and are retried.
+      // Activities that the previous stop is still cancelling will be reported as interrupted, and are then retried.
       phase: run.baseline === null ? 'baseline' : 'working',
       reason: '',
       detail: '',
@@ -83,13 +88,14 @@ export class Sessions {
     this.#state.auditSession(policy);
     this.#state.rateLimits = new RateLimits();
     this.#state.startsAt = 0;
-    // Attempts that are being prepared reserved their cost under the higher budget, so cancel them.
+    // The budget was lowered. Attempts that are being prepared reserved their cost under the old budget, so cancel them.
     if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
       for (const task of this.#state.tasks.values())
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
+    // The baseline never completed, so start it again with the first fencing token of this session's range.
     if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
-    // Run the checks on the branch tip again. The user may have repaired an unusable check, or an earlier release may have landed
-    // changes without updating the baseline.
+    // Run the checks on the branch tip again in two cases. A check gave no usable result, and the user may have repaired it. Or
+    // `tipTree` is given, which marks a run from an earlier release that may have landed changes without updating the baseline.
     if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     if (reply !== undefined) return;
@@ -120,7 +126,7 @@ export class Sessions {
     this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
   }
 
-  /** Records external actions, such as a push or a pull request, in the ledger. It changes no record either. */
+  /** Records external actions, such as a push or a pull request, in the ledger. Like `onDelivery`, it changes no record. */
   onOutward({ run, by, actions }: work.Outward): void {
     for (const action of actions) this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });
   }

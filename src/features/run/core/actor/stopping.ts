@@ -21,15 +21,18 @@ export class Stopping {
 
   /**
    * Stops starting new work. With `cancel`, running agents and checks are cancelled too, but collecting or landing a diff still
-   * finishes.
+   * finishes. If the run is already draining, a further call can only add cancellation or report that landing has become
+   * impossible.
    */
   stop(reason: work.RunRecord['reason'], detail: string, cancel: boolean): void {
     const run = this.#state.run;
     if (run === null || !isActive(run)) return;
     const draining = run.phase === 'draining';
-    // A draining run waits for its queue to land, so it must still record that landing has become impossible.
+    // A draining run waits for its queue to land. It must therefore still record `landing-refused`, which means that nothing more
+    // can land, or it would wait forever.
     const blocksLanding = reason === 'landing-refused' && run.reason !== reason;
     if (draining && !blocksLanding && (run.cancelling || !cancel)) return;
+    // The first reason is kept, except `review`, which only marks a session that was opened to land an approved change.
     const keepsReason = draining && !blocksLanding && run.reason !== 'review';
     const keepsDetail = keepsReason && ACTIONABLE_REASONS.has(run.reason);
     this.#state.putRun({
@@ -48,7 +51,10 @@ export class Stopping {
     else this.cancelUnstarted(() => true);
   }
 
-  /** Stops starting work for the agents in these halt scopes. The host, which enforces the halt, stops those that are running. */
+  /**
+   * Stops starting work for the agents in these halt scopes, which the run record stores as `held`. The host, which enforces the
+   * halt, stops agents that are running.
+   */
   haltAgents(held: readonly string[]): void {
     if (this.#state.run === null || !isActive(this.#state.run)) return;
     this.#state.putRun({ ...this.#state.run, held });
@@ -64,8 +70,9 @@ export class Stopping {
   }
 
   /**
-   * Converts an activity that a halt denied into a cancellation, so that it does not count as a failure. Its agent is marked as
-   * halted, or the run stops. Other outcomes are returned unchanged.
+   * Converts the outcome of an activity that a halt denied into a cancellation, so that it does not count as a failure. If the
+   * activity belongs to an agent, that agent is marked as halted. Otherwise the whole run stops. Other outcomes are returned
+   * unchanged.
    */
   cancelIfHalted(key: string, outcome: Outcome): Outcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
@@ -76,7 +83,7 @@ export class Stopping {
       const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : lastAttempt(task).agent;
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
       this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program was started
-    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // a halt that only drains also denies these two, so running work may finish
+    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // even a draining halt denies a baseline or probe, so these do not cancel running work
     return { status: 'cancelled', detail };
   }
 

@@ -14,9 +14,11 @@ import type { work } from '../../../../core/contracts/index.ts';
 const BATCH_PASS_PROBABILITY_MIN = 0.55;
 /** Larger batches gain little even at a 1% failure rate: 0.12 checks per change, against 0.14 at half this size. */
 const BATCH_MAX = 32;
-/** The minimum risk of an agent without history in this run. It is high enough that its change is checked alone. */
+/**
+ * The minimum risk assumed for an agent without history in this run. It is high enough that the agent's change is checked alone.
+ */
 const RISK_UNKNOWN = 1 / 3;
-/** The weight of the run's overall rejection rate in an agent's risk, as a number of changes. */
+/** An agent's own rejection rate is smoothed with the run's overall rate, which counts as this many additional changes. */
 const RUN_WEIGHT = 2;
 
 /** The facts about one queue entry that batching needs. */
@@ -40,7 +42,8 @@ export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent
   const run = { decided: 0, refused: 0 };
   for (const { attempts, landing } of tasks) {
     for (const { agent, fence, outcome, vet } of attempts) {
-      // Changes that were rejected earlier, by screening or a goal's judge, never reached a check and do not count.
+      // Count only changes that passed the quick checks (`vet`) and were rejected later. A change that screening or a goal's
+      // judge rejected never entered the queue.
       const refused = outcome === 'refused' && vet !== null && vet.violations.length === 0;
       const landed = outcome === 'landed' || (landing?.stage === 'landing' && landing.fence === fence);
       if (!landed && !refused) continue;
@@ -61,8 +64,9 @@ export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent
 }
 
 /**
- * Returns the index of the next entry to check, in addition to those already being checked, or null if there is none for now. An
- * entry that is `alone` splits the chain into parts, which land in order but can be checked concurrently.
+ * Returns the index of the next entry to check, in addition to those already being checked, or null if there is none for now. The
+ * chain is split into parts, with each `alone` entry forming a part of its own. The parts land in order but can be checked
+ * concurrently.
  */
 export function nextCheck(chain: readonly BatchEntry[]): number | null {
   for (let start = 0; start < chain.length;) {
@@ -80,6 +84,10 @@ export function nextCheck(chain: readonly BatchEntry[]): number | null {
   return null;
 }
 
+/**
+ * Chooses the next entry within one part. After a failed check it bisects the entries before the failure, and otherwise it
+ * chooses the end of the next batch.
+ */
 function nextInPart(chain: readonly BatchEntry[]): number | null {
   const failedAt = chain.findIndex((link) => link.red);
   if (failedAt >= 0) return bisect(chain, 0, failedAt);
@@ -91,7 +99,7 @@ function nextInPart(chain: readonly BatchEntry[]): number | null {
       // The batch is whatever is queued now. Wait for its last entry to be composed, but not for more changes to arrive.
       return end !== null && chain[end]!.stage === 'composed' ? end : null;
     }
-    // While a batch is being checked, check its first half if the batch is likely to fail, and otherwise the next batch.
+    // A batch is already being checked. If it is likely to fail, start bisecting it now. Otherwise move on to the next batch.
     const passProbability = chain.slice(start, checking + 1).reduce((chance, { risk }) => chance * (1 - risk), 1);
     const half = bisect(chain, start, checking);
     if (half !== null && passProbability < 0.5) return half;
@@ -101,8 +109,9 @@ function nextInPart(chain: readonly BatchEntry[]): number | null {
 }
 
 /**
- * Returns the midpoint of the entries from `start` up to but excluding `end`. If that one is already being checked, returns the
- * midpoint of the later half, or else of the earlier half.
+ * Returns the index of the next entry to check in a bisection of the range from `start` up to but excluding `end`. This is the
+ * midpoint, or null if the midpoint is not ready. If the midpoint is already being checked, the search continues in the later
+ * half, and then in the earlier half.
  */
 function bisect(chain: readonly BatchEntry[], start: number, end: number): number | null {
   if (start >= end) return null;

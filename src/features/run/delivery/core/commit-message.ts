@@ -20,11 +20,15 @@ export interface CommitFacts {
 
 /**
  * The check results of a commit. They are known only after the commit was created, so the commit that lands is a copy whose
- * message includes them.
+ * message includes them. `Completion` adds the evidence that the task is done, such as the tests that fail without the change
+ * (`verifiedBy`).
  */
 export interface CommitVerdict extends Completion {
   readonly verdicts: readonly work.VerdictSummary[];
-  /** How many later commits of the batch the checked tree includes. 0 means that this commit's own tree was checked. */
+  /**
+   * Queued commits can be checked together, by checking only the last one. This is the number of later commits that the checked
+   * tree includes. 0 means that this commit's own tree was checked.
+   */
   readonly later: number;
   /** The review reasons that `allow:` or a person's approval covered. */
   readonly accepted: readonly work.ReviewReason[];
@@ -57,7 +61,10 @@ export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdic
   return `${sanitizeBody(body.trim() === '' ? title : body.trim())}\n\n${trailers.join('\n')}\n`;
 }
 
-/** Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. */
+/**
+ * Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. `later` is
+ * `CommitVerdict.later`.
+ */
 export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0): string {
   if (verdicts.length === 0) return 'no checks';
   const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {

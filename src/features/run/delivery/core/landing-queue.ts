@@ -1,7 +1,11 @@
 /**
- * Queries over the landing queue, in which each change is applied on top of the one before it and checked before it lands. They
- * determine which check results are still valid and what may land now, and build the payloads of checks and landings. The "tip"
- * is the head of the run's branch.
+ * Queries over the landing queue, in which each change is applied on top of the one before it and checked before it lands. These
+ * functions determine which check results are still valid and what may land now, and build the payloads of checks and landings.
+ *
+ * The "tip" is the head of the run's branch. A batch is a prefix of the queue that is covered by one check of its last commit. In
+ * a task's queue entry (`task.landing`), `onto` is the commit that the change is applied on, `commit` is the result ('' until
+ * then), and `found` holds what its check reported besides violations. A task's `mends` names a failing check that it must
+ * improve.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BatchEntry } from './batches.ts';
@@ -19,8 +23,9 @@ const TASK_TEXT_CHARS_MAX = 16 * 1024;
 type Queue = readonly work.TaskRecord[];
 
 /**
- * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another one repaired
- * or added, and a verifying test or a review reason could not be attributed to one change.
+ * Whether a change must be checked on its own instead of in a batch. This applies if the change alters checks, involves a review
+ * or a merge, has checks of its own, or may repair a failing check. In a batch, one change could undo what another repaired or
+ * added, and a newly passing test or a review reason could not be attributed to one change.
  */
 export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { review = [], approval } = queuedAttempt(task, task.landing!);
@@ -54,14 +59,16 @@ export function isBlockedByCheck(run: work.RunRecord, task: work.TaskRecord): bo
 }
 
 /**
- * Whether a check result is out of date. Either it was compared with a baseline that is no longer the tip's, or the change was
- * left untested because it had to wait for earlier changes (`early`), which have now landed.
+ * Whether a check result is out of date, which happens in two ways:
+ * - It was compared `against` a baseline that is no longer the tip's.
+ * - It ran `early`, before earlier changes could download their dependencies, and so left the change `untested`. Those changes
+ * have now landed.
  */
 export function isStale(run: work.RunRecord, { against, early, found, onto }: work.LandingEntry): boolean {
   return against !== currentTipBaseline(run).blob.sha256 || (early === true && found?.untested !== undefined && onto === run.tip);
 }
 
-/** Whether an earlier change in the queue may add dependencies, which only the check of that change may fetch. */
+/** Whether a change before `task` in the queue may add dependencies. Only that change's own check may download them. */
 export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
   return queue.slice(0, queue.indexOf(task)).some(altersChecks);
 }
@@ -94,7 +101,10 @@ export function lastLandable(run: work.RunRecord, queue: Queue): work.TaskRecord
   return landable;
 }
 
-/** Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes before it in the queue. */
+/**
+ * Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes before it in the queue. A
+ * merge is compared with the results of the incoming commit instead of the tip's. `single` is set if the change is checked alone.
+ */
 export function checkPayload(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -108,7 +118,7 @@ export function checkPayload(
   const { given, title, text } = task.spec;
   const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, TASK_TEXT_CHARS_MAX) } } : {};
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
-  // A check uses claims only to waive review, which a task added to a live run may not do.
+  // The check uses claims only to exempt claimed files from review. A task that was added to a live run gets no such exemption.
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardChecks(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   return {
@@ -127,7 +137,8 @@ export function checkPayload(
     serial: baseline!.serial,
     sandbox: spec.sandbox,
     guards,
-    // Unusable checks hold changes for review only in a run with user-written (`given`) tasks. Other runs are unattended.
+    // An unusable check is one that gave no comparable result in the baseline. It holds changes for review only in a run with
+    // user-written (`given`) tasks, because other runs are unattended.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
     installOnline: installsOnline(run, tasks, queue, task),
     ...(mustCheckAlone(run, task)
@@ -144,7 +155,8 @@ export function installsOnline(
   task: work.TaskRecord,
 ): boolean {
   const attempt = queuedAttempt(task, task.landing!);
-  // An earlier task's permission covers the dependencies that it added, but not new ones.
+  // A landed task's permission to download covers the dependencies that it added. It applies to this change only if the change
+  // cannot add new ones.
   const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
   return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
 }
@@ -178,5 +190,5 @@ export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayloa
   });
 }
 
-/** The evidence of a commit that was checked only as part of a batch. */
+/** The evidence that a task is done, for a commit that was checked only as part of a batch. There is none. */
 const NO_EVIDENCE = { verifiedBy: [], accepted: [] } as const;

@@ -1,13 +1,14 @@
 /**
- * The rules for a follow-up task that merges another commit into the run's branch. Its first attempt is a plain git merge, which
- * costs nothing. An agent starts only if there are conflicts, failing checks or a reply.
+ * The rules for a task that merges another commit into the run's branch. Such a task is created as a follow-up of a landed task.
+ * Its first attempt is a plain git merge (`automatic`), which costs nothing and whose result is stored in `merge.prepared`. An
+ * agent starts only if there are conflicts, failing checks or a person's reply.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../../core/record-size.ts';
 
 /**
- * Review reasons about tests. A merge is compared with the other commit, so its check also reports these for changes that the run
- * has already landed.
+ * Review reasons about tests. A merge's check compares the merged tree with the incoming commit, so it reports these reasons
+ * again for changes that the run has already landed.
  */
 const ABOUT_TESTS: ReadonlySet<work.ReviewKind> = new Set(['removed-test', 'skipped-test', 'edited-test', 'suppression']);
 const TITLE_MAX = 500;
@@ -35,7 +36,10 @@ export function mergesAutomatically({ merge, attempts }: work.TaskRecord, hasPen
   return !hasPendingInput && merge.prepared.conflictsTotal === 0 && last?.automatic === true && last.failure === '';
 }
 
-/** Filters the review reasons from a merge's check, dropping those that concern changes which have already landed. */
+/**
+ * Filters the review reasons from a merge's check. Drops those that were accepted when an earlier task landed. Also drops those
+ * about tests, unless the merge attempt itself edits tests or checks (`altersChecks`).
+ */
 export function mergeReviewReasons(
   tasks: Iterable<work.TaskRecord>,
   reasons: readonly work.ReviewReason[],

@@ -14,7 +14,9 @@ export const UNDONE_BY_REGENERATION: work.Violation = {
   detail: 'the change edits only derived files, and regenerating them undoes it: edit their sources',
 };
 
-/** The characters of the command's output to report. This leaves most of the failure text for the output of the checks. */
+/**
+ * How many characters of the command's output are reported. This leaves most of the failure text for the output of the checks.
+ */
 const OUTPUT_MAX = 4096;
 
 /**
@@ -24,6 +26,10 @@ export function mustWaitToRegenerate(run: work.RunRecord, queue: readonly work.T
   return run.spec.regenerate !== undefined && !mayInstallOnline(run, null) && waitsForInstall(queue, task);
 }
 
+/**
+ * Returns the fields that make the `work.compose` activity run the command and screen its output. They include the check commands
+ * of landed and queued tasks ("guards").
+ */
 export function regeneratePayload(
   run: work.RunRecord,
   tasks: ReadonlyMap<string, work.TaskRecord>,
@@ -42,8 +48,9 @@ export function regeneratePayload(
 }
 
 /**
- * Adds the outcome of regeneration to a check result. A change that broke the command gets a violation. It needs review if the
- * command fails without the change too, or if screening flagged the regenerated files.
+ * Adds the outcome of regeneration to a check result. If the change broke the command (`byChange`), the result gets a violation.
+ * If the command fails without the change too, or screening flagged the regenerated files, the result gets a review reason
+ * instead.
  */
 export function withRegeneration(result: work.CheckResult, { regeneration }: work.LandingEntry): work.CheckResult {
   if (regeneration?.review !== undefined) return { ...result, review: [...regeneration.review, ...(result.review ?? [])] };

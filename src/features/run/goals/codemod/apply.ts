@@ -23,6 +23,7 @@ if (failed !== null) {
 
 /** Returns an error message, or null on success. */
 async function apply(job: CodemodJob): Promise<string | null> {
+  // A name that starts with `codemod-` is a copy that the probe saved in the run's `shared` directory.
   if (job.kind === 'jscodeshift')
     return runJscodeshift(
       process.cwd(),

@@ -1,6 +1,7 @@
 /**
- * Reads, matches and applies ast-grep rule files through the optional package `@ast-grep/napi`. A fix is applied only if the
- * result is the same as with ast-grep itself. Unsupported fixes (expanded ranges, several alternatives) are reported in notes.
+ * Reads, matches and applies ast-grep rule files through the optional package `@ast-grep/napi`. Only fixes that are a plain
+ * template string are supported, because Skein can apply those exactly as ast-grep would. Rules with other fixes (expanded
+ * ranges, several alternatives) are skipped and reported in `notes`.
  */
 import type { NapiConfig, SgNode } from '@ast-grep/napi';
 

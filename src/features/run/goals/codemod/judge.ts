@@ -1,6 +1,9 @@
 /**
- * The judge program for codemod tasks, which evaluates a candidate change. It reports as closed the matches that existed in the
- * base commit and are now gone. It rejects a change that adds matches or touches files outside the task.
+ * The judge program for codemod tasks, which evaluates a candidate change. It reports as `closed` the matches that existed in the
+ * base commit and are now gone. It rejects (`refused`) a change that adds matches or touches files outside the task.
+ *
+ * In its input, `workspace` is a checkout with the change, `base` is one without it, and `shared` is the directory where the
+ * probe saved its copy of the rules, named `codemod-...`. `job.before` has the match counts of the base commit.
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';

@@ -1,6 +1,9 @@
 /**
  * The probe program for `--goal codemod <rule>`. It finds where the rule matches, tries the fix in memory or in its private
  * checkout, and creates tasks only for the matches that the fix removes.
+ *
+ * `openProbe()` provides the probe's input (`question`), `note` for messages to the user, `read` for files of the checkout, and
+ * `left()`, the remaining time in milliseconds.
  */
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -15,11 +18,12 @@ import type { CodemodJob } from './job.ts';
 import { runJscodeshift } from './jscodeshift.ts';
 
 const CLUSTER_FILES_MAX = 25;
-/** The task contract limits the size of `input`. */
+/** The task contract limits the size of a task's `input`, which holds the `CodemodJob` as JSON. */
 const INPUT_MAX = 14_000;
 /** Limits only the findings shown to the user. The tasks cover all files. */
 const FINDINGS_MAX = 50;
 
+/** What the codemod would change in one file. `line` is the first affected line. */
 interface Change {
   readonly path: string;
   /** For each rule, the number of matches and how many of them the fix removes. */
@@ -78,6 +82,10 @@ async function probeAstGrep(argument: string): Promise<void> {
   );
 }
 
+/**
+ * Applies the rules to a file's text in memory, one after another, and counts the matches that each removes. Returns null if none
+ * does.
+ */
 function tryRules(
   api: NonNullable<Awaited<ReturnType<typeof loadAstGrep>>>,
   rules: readonly Rule[],
@@ -145,13 +153,18 @@ function rulesText(rules: readonly Rule[], text: string, id: string | null): str
 
 // ---- jscodeshift --------------------------------------------------------------------------------------------------------
 
+/**
+ * Runs the transform twice in the probe's checkout, and reports the files that only the first run changes. The files are restored
+ * afterwards.
+ */
 async function probeJscodeshift(argument: string): Promise<void> {
   const text = await readRuleFile(argument);
   if (text === null) {
     note(`codemod: ${argument} does not exist`);
     return;
   }
-  // A tracked transform is used in place, because it may import neighbouring files.
+  // A transform that is tracked in git has a relative path, and is used in place because it may import neighbouring files. An
+  // untracked one is copied.
   const own = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
   const files = question.files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument);
   const texts = new Map<string, string>();

@@ -31,8 +31,8 @@ export function defineGoal(definition: GoalDefinition): Goal {
 }
 
 /**
- * Like `defineGoal`, for a value of unknown shape. It also accepts a `Goal`, which has `says` for `description` and `unasked` for
- * `runByDefault`.
+ * Like `defineGoal`, for a value of unknown shape. It also accepts a finished `Goal`, in which `description` is named `says` and
+ * `runByDefault` is named `unasked`.
  */
 export function goalFrom(value: unknown): Goal {
   if (!isObject(value))
@@ -104,6 +104,7 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
   };
 }
 
+/** Reads the array `plan[list]`, fills in the `defaults` of each entry, and validates it against `schema`. */
 function readSpecs<T>(
   plan: Fields,
   list: string,

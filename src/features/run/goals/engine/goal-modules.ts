@@ -1,7 +1,7 @@
 /**
  * Loads the goal modules that `--goal` names: `./pack.ts`, `./pack.ts#name` or an installed package, each with an optional
- * argument. A goal finds work for a run. The modules run in this process without a sandbox, so only those on the command line are
- * loaded.
+ * argument. A module exports one goal or a "pack", which is a named list of goals. The modules run in this process without a
+ * sandbox, so only those on the command line are loaded.
  */
 import { stat } from 'node:fs/promises';
 import { registerHooks } from 'node:module';
@@ -24,6 +24,7 @@ export interface GoalLocations {
 
 // Matches a file with an optional `#name` and argument. The path ends at its extension, so it may contain spaces.
 const FILE = /^(?<source>(?:\.{0,2}\/.*?|[^\s#]+)\.[cm]?[jt]s)(?:#(?<name>\S*))?(?:\s+(?<argument>.*))?$/s;
+/** Matches the name of a built-in goal or a package, with an optional `#name` and argument. */
 const WORD = /^(?<source>[^\s#]*)(?:#(?<name>\S*))?(?:\s+(?<argument>.*))?$/s;
 const PATH = /^(?:\.{1,2}(?:\/|$)|\/)/;
 const EXTENSION = /\.[cm]?[jt]s$/;
@@ -127,6 +128,7 @@ function goalsIn(module: Readonly<Record<string, unknown>>): Goal[] {
   return Array.from(exported.goals as unknown[], goalFrom);
 }
 
+/** Selects the goal called `name`. Without a name, selects the module's only goal, or those that run by default (`unasked`). */
 function select(goals: readonly Goal[], source: string, name: string | undefined): Outcome<readonly Goal[]> {
   const selected = goals.filter((goal) => (name === undefined ? goals.length === 1 || goal.unasked : goal.name === name));
   if (selected.length > 0) return { ok: true, value: selected };

@@ -12,7 +12,7 @@ import { realPath } from '../../../../runtime/embedded/paths.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 
 /**
- * Matches the paths under which runs stored by version 0.1.0 name the built-in programs: `dist/apps/delegation/<x>.js` or
+ * Matches the paths of the built-in programs in runs that version 0.1.0 stored: `dist/apps/delegation/<x>.js` or
  * `apps/delegation/<x>.ts`.
  */
 const LEGACY_PROGRAM_PATH = /^(\/.*?)\/(?:dist\/)?apps\/delegation\/((?:codemod|health|lint|mutants|types)\/[\w-]+)\.[jt]s$/;
@@ -32,12 +32,13 @@ export function goalServiceExec(exec: Exec, repository: string, places: Places, 
   });
 }
 
+/** Rewrites a command that names a built-in program by its old path. Other commands are returned unchanged. */
 export function relocated(argv: readonly string[]): readonly string[] {
   const at = argv.findIndex((word, index) => index > 0 && !word.startsWith('--'));
   const [path, root, program] = LEGACY_PROGRAM_PATH.exec(argv[at] ?? '') ?? [];
   if (path === undefined) return argv;
-  // Keep a path in another installation that still exists. In this installation, the old file could only be left over from an
-  // earlier build.
+  // If the path is in another installation of Skein and still exists, keep it. If it is in this installation
+  // (`SKEIN_CODE_PATHS[0]`), an existing file is only left over from an earlier build, so replace the path.
   if (root !== SKEIN_CODE_PATHS[0] && existsSync(path)) return argv;
   const currentPath = join(dirname(HERE), '..', `${program}${extname(HERE)}`);
   if (!existsSync(currentPath)) return argv;
@@ -45,8 +46,9 @@ export function relocated(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Returns the package root, or else the directory, of each file that `argv` names by absolute path. A sandbox has an empty /tmp,
- * so a goal that is stored there needs these exposed to import its own modules.
+ * Returns the directories that the sandbox must expose for a goal's program to import its own modules. For each file that `argv`
+ * names by absolute path, this is its package root, or else its directory. A sandbox has an empty /tmp, so a goal stored there
+ * would otherwise be invisible. System directories such as /tmp are never exposed whole.
  */
 export function programDirectories(argv: readonly string[]): string[] {
   const shared = new Set(['/', '/tmp', '/run', tmpdir()]);

@@ -4,11 +4,11 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
-/** A named set of goals. Pass packs to `Fleet.prepare` in `RunRequest.packs`. */
+/** A named set of goals. Pass packs to `Runs.prepare` in `RunRequest.packs`. */
 export interface GoalPack {
   /** A label for the pack. */
   readonly name: string;
-  /** Those that run by default start in this order. */
+  /** The pack's goals. Those that run by default start in this order. */
   readonly goals: readonly Goal[];
 }
 

@@ -38,6 +38,7 @@ export function wantedGoals(
 
 const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
+/** Calls each goal's `plan` with a description of the commit (the "scene"), and merges the programs that they return. */
 export async function planGoalPrograms(
   wanted: readonly { readonly goal: Goal; readonly argument: string | null }[],
   at: {
@@ -88,8 +89,8 @@ export async function planGoalPrograms(
 }
 
 /**
- * Appends `added` to `earlier`. A program that the run already has is skipped, and a different one with the same name is an
- * error.
+ * Appends a goal's programs (`added`) to those of earlier goals (`earlier`). `existing` lists the programs that the run has
+ * without any goal. A program whose name is already taken is skipped if it has the same command, and is an error otherwise.
  */
 function mergePrograms<T extends { readonly name: string }>(
   kind: string,

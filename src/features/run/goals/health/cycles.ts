@@ -13,6 +13,7 @@ export type NeedsValue = (from: string, to: string) => boolean;
 
 /**
  * Finds the groups in O(modules + imports), then runs a breadth-first search from each of their modules for the shortest cycle.
+ * Only the modules that `among` accepts are considered.
  */
 export function findImportCycles(graph: ModuleGraph, among: (path: string) => boolean, needs: NeedsValue): Cycles {
   const edges = new Map<string, string[]>();

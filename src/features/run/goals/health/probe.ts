@@ -1,6 +1,13 @@
 /**
  * The timing probe of the `health` goal. It reruns the repository's checks in a private checkout to find flaky and slow tests,
  * and to measure how long the checks take alone and in parallel. It takes one measurement at a time.
+ *
+ * `openProbe()` provides the probe's input (`question`), each check's `baseline` verdict, the remaining milliseconds (`left()`),
+ * and functions that report a `note`, a `measure` or a `finding`. A finding's `show` is a command that reproduces it.
+ *
+ * A `TestRun` is one execution of a test check. `how` holds its extra options ('' for none), `states` each test's result, and
+ * `timed` each test's duration. `narrow` builds a check's command for certain files or with extra options, or returns null if it
+ * cannot.
  */
 import { join } from 'node:path';
 import { narrow } from '../../checks/io/for-programs.ts';
@@ -60,6 +67,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       if (run.ended === 'exit') soloMs.set(check, run.ms);
     }
   }
+  // Time each test check with one test file at a time, if its runner supports that and enough time is left.
   const serial = new Map<Check, number>();
   for (const [check, list] of runs) {
     const options = serialOptions(check);
@@ -71,6 +79,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
   }
   await measureParallelChecks(soloMs);
 
+  // Rerun the tests to find flaky ones, shuffling every other run if the runner supports it.
   const steady: string[] = [];
   for (const [check, list] of runs) {
     const took = soloMs.get(check);
@@ -229,6 +238,10 @@ function fileFromTestName(name: string): string {
   return /\.[cm]?[jt]sx?$/.test(first) ? first.replace(/^\.\//, '') : '';
 }
 
+/**
+ * Reports the slowest tests, and the slowest file if it takes a large share of the run. Entries that contain other tests
+ * (`parent`) or stand for a `whole` file are not reported as tests.
+ */
 function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;
   const share = (ms: number): string => `${Math.round((100 * ms) / run.ms)} %`;

@@ -17,6 +17,7 @@ export interface TimedTest {
   readonly parent: boolean;
   /** Whether this entry represents a whole file rather than one test. */
   readonly whole: boolean;
+  /** The nesting depth, which is 0 for a top-level test. */
   readonly nesting: number;
 }
 
@@ -68,11 +69,16 @@ export function reporterOptions(check: Check): readonly string[] {
     : [];
 }
 
+/**
+ * Runs the check in the checkout `top` with extra `options`. For node:test, a custom reporter prints one event per test, which
+ * `readEvents` parses. For other runners, the results come from their normal output.
+ */
 export async function runTests(top: string, check: Check, options: readonly string[], timeoutMs: number): Promise<TestRun> {
   const command = narrow(check, null, { options: [...reporterOptions(check), ...options] });
   const ended = await runChild({ command: command ?? check.command, cwd: join(top, check.directory), top, timeoutMs });
   const all = readEvents(ended.stdout);
-  // Keep a file-level event only if no test in that file failed, as when the file could not be loaded.
+  // An event with `whole` stands for a whole file. Keep it only if no single test in that file failed, as when the file could not
+  // be loaded.
   const events = all.filter(
     (one) => !one.whole || !all.some((other) => !other.whole && other.file === one.file && other.state === 'fail'),
   );

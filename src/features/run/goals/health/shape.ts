@@ -1,6 +1,9 @@
 /**
  * The static probe of the `health` goal. It reports a repository's packages, languages, size, import cycles and missing checks.
  * It only reads files and starts no programs.
+ *
+ * `openProbe()` provides the probe's input (`question`), the remaining milliseconds (`left()`), and functions that report a
+ * `note`, a `measure` or a `finding`.
  */
 import { moduleGraph, type ModuleGraph } from '../../checks/io/for-programs.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';

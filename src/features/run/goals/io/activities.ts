@@ -1,7 +1,10 @@
 /**
  * Implements the activities that run a goal's programs in private, sandboxed checkouts without network. `work.probe` runs a
- * probe, which reports findings and tasks. `work.vet` evaluates a candidate change early, with the task's judge and the affected
- * tests. This file parses and bounds their output, and the run actor decides what to do with it.
+ * probe, which reports findings, measurements and tasks. `work.vet` evaluates a candidate change early, with the task's judge and
+ * the affected tests. This file parses and bounds their output, and the run actor decides what to do with it.
+ *
+ * A program's input is called its `question`. A judge answers with the findings that the change fixed (`closed`) and any reasons
+ * to reject it (`refused`). In results, `more` counts the items that were dropped because of a size limit.
  */
 import { mkdir, open, realpath, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -44,7 +47,10 @@ export interface Attributes {
 export interface ProbeDependencies {
   readonly checks: Checks;
   readonly places: Places;
-  /** Returns the environment variables with the socket paths of the run's services. */
+  /**
+   * Returns the environment variables with the socket paths of the run's services, which are long-running helpers such as a
+   * compiler server.
+   */
   readonly services: () => Promise<Readonly<Record<string, string>>>;
   /**
    * Given the repository's paths and attribute files, returns a test of whether a file is hand-written, based on its path and
@@ -72,11 +78,12 @@ interface CachedProbeResult {
 }
 
 /**
- * A cached result with notes is usually incomplete for lack of time. The probe is rerun if its time limit has grown by this
- * factor.
+ * A cached result that has notes is usually incomplete for lack of time. Such a probe is rerun if its time limit has grown by
+ * this factor.
  */
 const RERUN_TIME_FACTOR = 1.25;
 
+/** Runs a probe in a fresh checkout, or returns its cached result. */
 export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.ProbePayload, work.ProbeResult> {
   return async (payload, io) => {
     const began = performance.now();
@@ -134,7 +141,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
   };
 }
 
-/** Returns the cache key of a probe's result, or null if the probe must always run. */
+/** Returns the cache key of a probe's result, or null if the probe does not allow caching (`keeps`). */
 async function probeCacheKey(
   payload: work.ProbePayload,
   changes: Readonly<Record<string, number>>,
@@ -207,7 +214,8 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
   return async (payload, io) => {
     const began = performance.now();
     const hasJudge = payload.task.judge.length > 0;
-    // Skip the tests if derived files must be regenerated first, since they may depend on them.
+    // The affected tests are run only for slow test checks. Skip them if the run regenerates derived files, because that happens
+    // later and the tests may depend on those files.
     const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
     if (!hasJudge && slow.length === 0)
       return {
@@ -219,7 +227,7 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
         durationMs: Math.round(performance.now() - began),
       };
     const outcome = await deps.checks.withCheckout(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
-      // Leave setup and dependency problems for the full checks to report.
+      // If the setup command `failed` or the dependencies have a `problem`, leave that for the full checks to report.
       if (!hasJudge && (failed !== null || problem !== null)) return { ...NOT_JUDGED, testFiles: 0 };
       if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
       const judged = hasJudge ? await judge(payload, deps, io, checkout, options) : NOT_JUDGED;
@@ -238,6 +246,7 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
 type Judged = Pick<work.VetResult, 'closed' | 'more' | 'violations'>;
 const NOT_JUDGED: Judged = { closed: [], more: 0, violations: [] };
 
+/** Runs the task's judge in the change's checkout, with read access to a second checkout of the change's base. */
 async function judge(
   payload: work.VetPayload,
   deps: ProbeDependencies,

@@ -66,6 +66,7 @@ export async function runAffectedTests(
       affectedFiles.length > tests.length * AFFECTED_SHARE_MAX
     )
       continue;
+    // `narrow` restricts the check's command to these test files, or returns null if it cannot.
     const command = narrow(spec, affectedFiles);
     if (command === null) continue;
     ran += affectedFiles.length;
@@ -75,8 +76,8 @@ export async function runAffectedTests(
     );
     if (failing.length === 0) continue;
     const again = await runCheck(part, checkout, options);
-    // Confirm on the change's base. The baseline may be newer than it, and a partial run may lack a step that only the full check
-    // performs.
+    // Confirm that the tests pass in the same partial run on the change's base commit. The baseline is not enough: it may be from
+    // a newer commit, and a partial run may lack a step that only the full check performs.
     const tree = await (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(payload.base);
     const [base] = (await checks.runFresh({ ...payload, tree }, [part], 'vet base', io)).verdicts;
     for (const name of failing)

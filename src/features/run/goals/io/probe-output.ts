@@ -89,7 +89,10 @@ function task(value: Record<string, unknown>, goal: string): ParsedProbeLine {
   return { kind: 'bad', why: `an invalid task: ${work.TaskFound.explain(spec)[0] ?? title}` };
 }
 
-/** Returns null if the output is not a valid answer. */
+/**
+ * Parses a judge's answer: the ids of the findings that the change fixed (`closed`), and the reasons to reject it (`refused`).
+ * `more` counts the ids beyond `ITEMS_MAX`. Returns null if the output is not a valid answer.
+ */
 export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly more: number }) | null {
   if (output.length > ANSWER_BYTES_MAX) return null;
   const answer = parseJsonObject(output);

@@ -37,8 +37,8 @@ const VALUED: Readonly<Record<string, RegExp>> = {
     /^(?:--config|-l|--line-length|-t|--target-version|--include|--exclude|--extend-exclude|--force-exclude|-W|--workers|--required-version)$/,
 };
 /**
- * Options to drop because they affect output, write files or use a cache. These take a value in the next word, and those in
- * `REPORT` do not.
+ * Options to drop because they affect output, write files or use a cache. Those in `REPORT_VALUED` take a value in the next word,
+ * and those in `REPORT` do not.
  */
 const REPORT_VALUED =
   /^(?:-f|--format|--formatter|-o|--output-file|--output-format|--cache-location|--cache-strategy|--cache-file|--max-warnings|--reporter|--fix-type)$/;

@@ -28,6 +28,7 @@ interface LintFinding {
   readonly fixable?: boolean;
 }
 
+/** How to call one linter. `report` and `fix` are the options that make it list findings and apply fixes. */
 interface Tool {
   readonly report: readonly string[];
   readonly fix: readonly string[];
@@ -35,6 +36,7 @@ interface Tool {
   read(ended: ChildResult): readonly LintFinding[] | null;
   /** True if the report does not say which findings are fixable. */
   readonly silentAboutFixes: boolean;
+  /** True for an npm package, and false for a Python tool. */
   readonly npm: boolean;
 }
 
@@ -77,6 +79,7 @@ const STANDARD: Tool = {
   },
 };
 
+/** Returns the output parser for a formatter that only lists file names, which `pattern` captures. */
 const unformatted =
   (rule: string, pattern: RegExp): Tool['read'] =>
   ({ stdout, stderr, code }) => {
@@ -241,6 +244,7 @@ export class Linter {
     return null;
   }
 
+  /** Runs the linter with `extra` options. Returns an error message if it is not installed. */
   async #run(extra: readonly string[], files: readonly string[] | null, timeoutMs: number): Promise<ChildResult | string> {
     const bin = await this.#bin();
     if (bin === null) return `${this.command.tool} is not installed`;

@@ -2,6 +2,10 @@
  * The probe program for the `fixable` and `lint` goals. It finds what the repository's linter, with its own settings, can fix
  * automatically. To learn which findings a fix really removes, it applies the fixes in its private checkout, lints again and then
  * restores the files. A linter's suggestions, as opposed to its fixes, are never applied.
+ *
+ * `fixable` runs by default, and skips the rules whose fixes may change behaviour. `lint` runs on request, and includes them.
+ * `openProbe()` provides the probe's input (`question`), the remaining milliseconds (`left()`), and functions that report a
+ * `note`, a `finding` or a `task`.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -22,6 +26,7 @@ const NAMED_FILES_MAX = 5;
 /** Up to this many rules, findings are always grouped by rule, which is more informative than grouping by files. */
 const RULES_LISTED_MAX = 5;
 
+/** The effect of the automatic fix on one file. `count` is the total number of findings removed. */
 interface Repair {
   readonly path: string;
   /** The number of findings that the fix removed, by rule. */
@@ -79,13 +84,16 @@ async function main({ question, note, left }: Probe): Promise<void> {
   }
 }
 
-/** A linter, and in `mends` the name of the check that runs it, if any. */
+/** A linter. `mends` is the name of the check that runs it, which the linter's tasks must improve, or null if no check does. */
 interface DetectedLinter {
   readonly linter: Linter;
   readonly mends: string | null;
 }
 
-/** Returns the linters that the checks run. For the explicit `lint` goal, also those that are configured but have no check. */
+/**
+ * Returns the linters that the checks run. For the explicit `lint` goal, it adds the linters that have a configuration file but
+ * no check.
+ */
 async function detectLinters({ question, read }: Probe, isExplicit: boolean): Promise<readonly DetectedLinter[]> {
   const { workspace, checks } = question;
   const known: DetectedLinter[] = [];
@@ -108,6 +116,7 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
   return known;
 }
 
+/** For each linter: its name, the pattern of its configuration files and its default command. */
 const SETTINGS: readonly (readonly [string, RegExp, string])[] = [
   ['eslint', /^(?:eslint\.config\.[cm]?[jt]s|\.eslintrc(?:\.(?:[cm]?js|json|ya?ml))?)$/, 'eslint .'],
   ['oxlint', /^\.?oxlintrc\.json$/, 'oxlint'],
@@ -161,6 +170,10 @@ async function tryRepairs(
   }
 }
 
+/**
+ * Reports the fixable findings to the user, and creates one task per group of files. The `lint-fix` agent does each task, and
+ * judge.ts evaluates it.
+ */
 function report(
   linter: Linter,
   before: Report,

@@ -1,6 +1,7 @@
 /**
- * Builds the note of the `mutants` goal that explains why the listed lines differ from the survivors in the sample that gave the
- * mutation score.
+ * Builds a note for the `mutants` goal, which injects small faults ("mutants") into the code. A mutant survives if the tests do
+ * not detect it. The mutation score comes from a random sample, and the note explains why the mutants listed for the user differ
+ * from that sample's survivors.
  */
 
 /**

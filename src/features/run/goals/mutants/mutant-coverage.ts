@@ -1,7 +1,7 @@
 /**
- * Determines which test files execute each mutant, from the coverage reports that V8 writes per process. A mutant that no test
- * executes need not be tried, and only the test files that execute it can detect it. Reports are read and deleted while the tests
- * are still running, because those of a large suite could fill a small disk.
+ * Determines which test files execute each mutant (a small fault to inject into the code), from the coverage reports that V8
+ * writes per process. A mutant that no test executes need not be tried, and only the test files that execute it can detect it.
+ * Reports are read and deleted while the tests are still running, because those of a large suite could fill a small disk.
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -27,8 +27,8 @@ export class MutantCoverage {
   readonly #seen = new Set<string>();
   readonly #reached = new Map<Mutant, Set<string>>();
   /**
-   * Mutants executed in a process that cannot be attributed to one test file: a child process, or a runner that runs all tests in
-   * one.
+   * Mutants executed in a process that cannot be attributed to one test file, such as a child process or a runner that runs all
+   * test files in a single process.
    */
   readonly #elsewhere = new Set<Mutant>();
   /** Files with mutants that some process loaded. */
@@ -76,7 +76,7 @@ export class MutantCoverage {
     return { tests: [...(this.#reached.get(mutant) ?? [])], elsewhere: this.#elsewhere.has(mutant) };
   }
 
-  /** True if the tests load some of the source files directly, but never this one. */
+  /** True if the tests load some of the source files directly, but never the file `path`. */
   neverLoads(path: string): boolean {
     return !this.#hasLostReports && this.#loaded.size > 0 && !this.#loaded.has(path);
   }
@@ -86,6 +86,10 @@ export class MutantCoverage {
     return this.#reports > 0 && this.#loaded.size === 0;
   }
 
+  /**
+   * Reads and deletes the finished reports. An incomplete report is left for the next call, or counts as lost if this is the
+   * `last` call.
+   */
   async #read(last: boolean): Promise<void> {
     for (const name of await readdir(this.#directory).catch(() => [])) {
       const path = join(this.#directory, name);
