@@ -66,8 +66,8 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
       const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
       const result = await readBlobText(id);
       if (text.hasMarkers(result)) marked.push({ rule: 'conflict-markers', detail: path });
-      // Detects a file that is identical to one side's version. That is acceptable if choosing that side in each conflict gives
-      // the same text.
+      // Detects a file that is identical to one side's version. That does not count here if choosing that side in each conflict
+      // gives the same text, a case that `onlySide` examines instead.
       const takesWholeSide = (side: Side): boolean =>
         id === sides[side].get(path) &&
         sides.ours.get(path) !== sides.theirs.get(path) &&
