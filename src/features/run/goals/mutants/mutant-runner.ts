@@ -1,7 +1,8 @@
 /**
- * Runs the tests against mutants. A few copies of the checkout ("lanes") each try one mutant at a time, first with the test files
- * most likely to detect it and then with the rest. A mutant is killed if a test run fails or hangs, and a run stops at its first
- * failure. The mutated file is always restored afterwards.
+ * Runs a repository's tests against mutants, which are small deliberate faults in its source. A "lane" is the checkout or a copy
+ * of it, and tries one mutant at a time: first with the test files most likely to detect it, and then with the rest. A mutant is
+ * "killed" if a test run fails or hangs. A test run stops at its first failure, and the mutated file is always restored
+ * afterwards.
  */
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
@@ -20,7 +21,7 @@ export type MutantOutcome =
   | { readonly fate: 'killed' }
   /** Every test that could detect it passed. `ran` is the number of test files run, or null for the whole suite. */
   | { readonly fate: 'survived'; readonly ran: number | null }
-  /** No test executes the line. */
+  /** `unreached`: no test executes the line. `undecided`: the time ran out before the outcome was known. */
   | { readonly fate: 'unreached' }
   | { readonly fate: 'undecided' };
 
@@ -28,9 +29,11 @@ export type MutantOutcome =
 interface Suite {
   readonly check: Check;
   readonly tests: readonly string[];
+  /** Coverage data that tells which test files execute each mutant. Null if the test runner does not support it. */
   readonly reach: MutantCoverage | null;
   /** Duration of the whole suite on the unmodified checkout. */
   readonly wholeMs: number;
+  /** Duration of each test file, by path. Empty if the runner does not report it. */
   readonly fileMs: ReadonlyMap<string, number>;
   readonly options: readonly string[];
   /** Matches a failure in the output, so that a run can stop early. Null if only the exit code is reliable. */
@@ -59,7 +62,10 @@ export class MutantRunner {
     this.#temp = temp;
   }
 
-  /** Runs the tests once on the unmodified checkout. Returns a message instead if mutants cannot be tried. */
+  /**
+   * Runs the tests once on the unmodified checkout at `top`, to measure their duration and coverage. `paths` lists the checkout's
+   * files, and `left` returns the remaining time in ms. If mutants cannot be tried, returns the reason as a string.
+   */
   static async open(
     top: string,
     checks: readonly Check[],
@@ -150,7 +156,12 @@ export class MutantRunner {
     return { fate: 'survived', ran };
   }
 
-  /** Returns the test runs to perform in order until one fails. Empty if no test executes the line. */
+  /**
+   * Returns the test runs to try a mutant with, in order. `files: null` means the whole suite. The list is empty if no test
+   * executes the line. With exact coverage, only the test files that execute the mutant are run, unless a process that belongs to
+   * no known test file executes it too (`elsewhere`). Otherwise the import graph suggests a few files to run before the whole
+   * suite.
+   */
   #stages(suite: Suite, mutant: Mutant): { readonly suite: Suite; readonly files: readonly string[] | null }[] {
     const { reach } = suite;
     const whole = { suite, files: null };
@@ -210,6 +221,9 @@ export function supportsCoverage(check: Check): boolean {
   return runner === null || runner === 'node' || runner === 'borp' || runner === 'tap' || isTypeOnlyCheck(check);
 }
 
+/**
+ * Runs a check on the unmodified checkout and records its coverage and durations. Returns the reason if it does not pass in time.
+ */
 async function measureSuite(
   top: string,
   check: Check,
@@ -244,6 +258,7 @@ async function measureSuite(
   return { check, tests, reach, wholeMs: ended.ms, fileMs, options, failure: failure.test(ended.stdout) ? null : failure };
 }
 
+/** Runs `files`, or the whole suite if null, in one lane. `narrow` rewrites the check's command to run only those files. */
 async function run(
   lane: string,
   suite: Suite,

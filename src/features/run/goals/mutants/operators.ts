@@ -10,11 +10,13 @@ import type ts from 'typescript-classic';
 export interface Mutant {
   readonly path: string;
   readonly line: number;
+  /** `start` and `end` are the offsets of the text `from`, which the mutant replaces with `to`. */
   readonly start: number;
   readonly end: number;
   /**
-   * The offset whose coverage shows whether the mutant is executed. It is the start of the whole expression, because coverage
-   * attributes an operator to its right operand, which may be skipped.
+   * The offset at which to look up coverage, to tell whether a test executes the mutant. It is the start of the whole expression.
+   * The operator's own offset would not do: coverage counts an operator as part of its right operand, which `&&` or `||` may
+   * skip.
    */
   readonly reachedAt: number;
   /** The first line of the enclosing expression or statement, shown if no test reaches it. */
@@ -24,8 +26,8 @@ export interface Mutant {
   /** Completes the sentence "a test would not notice if", for example `< were <=`. */
   readonly says: string;
   /**
-   * 1 for a comparison, condition or bound, which a test can nearly always detect. 2 for a constant or return, which may be only
-   * an optimisation.
+   * Priority for reporting. Rank 1 is a changed operator, index or length, which a test can nearly always detect. Rank 2 is a
+   * changed boolean or return, where the original may be only an optimisation that no test could observe.
    */
   readonly rank: 1 | 2;
 }
@@ -202,6 +204,7 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     add(node, to, `${node.getText(source)} were ${to}`, 2);
   }
 
+  // Removes an early return (the last statement of an `if` without `else`), or makes any other return give `undefined`.
   function mutateReturn(node: ts.ReturnStatement): void {
     const guard = parser.isIfStatement(node.parent)
       ? node.parent

@@ -1,7 +1,13 @@
 /**
- * The probe program of the `mutants` goal. It injects small faults ("mutants") to measure the mutation score, reported as
- * `detection-power`. It also reports, as `reportUndetected` findings, lines in the most frequently changed files where no test detects a
- * fault. It modifies only its private checkout, one file at a time.
+ * The probe program of the `mutants` goal. It injects small faults ("mutants") into its private checkout, one at a time, and runs
+ * the tests. A mutant is "killed" if a test then fails. The probe has two phases:
+ *
+ * 1. It tries a random sample, and reports the share that was killed (the mutation score) as the measure `detection-power`.
+ * 2. It tries further mutants in the most frequently changed ("hot") files. A mutant there that no test detects becomes a finding
+ * and a task to write a test.
+ *
+ * A mutant of `rank` 1 changes an operator, index or length. One of rank 2 changes a boolean or a return, which may have no
+ * observable effect, so it is reported only if no test executes it at all.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,20 +30,21 @@ import { wilsonInterval, drawSample, hashSeed } from './sample.ts';
 import { listingNote } from './listing-note.ts';
 import { type MutantOutcome, supportsCoverage, MutantRunner } from './mutant-runner.ts';
 
-/** Large enough for a confidence interval that distinguishes 70 % from 95 %. */
+/** The sample size. It is large enough for a confidence interval that distinguishes a score of 70 % from one of 95 %. */
 const SAMPLE = 30;
 const SAMPLE_MIN = 10;
 /** Keeps the list short enough to read in one go. */
 const FINDINGS_MAX = 10;
 const FINDINGS_PER_FILE = 4;
 const HOT_FILES_MAX = 5;
-/** Mutants to try per rank when looking for those findings. Most mutants are killed. */
+/** The most mutants of each rank to try in the second phase. It far exceeds `FINDINGS_MAX`, because most mutants are killed. */
 const TRIES_MAX = 60;
 /** In a larger repository, only the first files in tree order are mutated. */
 const SOURCES_MAX = 3000;
 
 const probe = openProbe();
 
+/** `question` is the probe's input, and `left()` returns the remaining time in ms. */
 async function main({ question, note, left, read, baseline }: Probe): Promise<void> {
   const checks = question.checks.filter((check) => check.kind === 'tests');
   const passing = checks.filter((check) => baseline(check)?.status === 'green');
@@ -101,6 +108,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
 
     const reported = { all: 0, byFile: new Map<string, number>(), lines: new Set<string>() };
     const full = (path: string): boolean => (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
+    // Reports an undetected mutant, at most once per line and within the limits on findings.
     const consider = (mutant: Mutant, fate: MutantOutcome): void => {
       outcomes.set(mutant, fate);
       if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || full(mutant.path)) return;
@@ -119,6 +127,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       consider(mutant, fate);
     }
     const fromSample = reported.all;
+    // Second phase: try the extra mutants, except on lines that the sample has covered.
     const rest = wanted.filter(
       (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || trials.isUnreached(mutant)),
     );
@@ -255,8 +264,8 @@ async function mostChangedFiles(
 }
 
 /**
- * Picks further mutants to try, one per line, alternating between files. Rank 1 comes first. Rank 2 is reported only if no test
- * reaches it.
+ * Picks the mutants of the second phase from `files`: at most one per line, on lines outside the sample, alternating between the
+ * files. All mutants of rank 1 come before those of rank 2.
  */
 function extraCandidates(all: readonly Mutant[], files: readonly string[], sample: readonly Mutant[]): readonly Mutant[] {
   const sampled = new Set(sample.map(({ path, line }) => `${path}:${line}`));

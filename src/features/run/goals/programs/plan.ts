@@ -4,6 +4,10 @@ import type { GoalPlan } from '../engine/goal-types.ts';
 
 export const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
+/**
+ * Builds the spec of a probe, with defaults. `says` describes what the probe looks for, and `keeps` allows its result to be
+ * cached.
+ */
 export function probeSpec(
   probe: Pick<work.ProbeSpec, 'name' | 'goal' | 'says' | 'argv' | 'timeout'> & Partial<work.ProbeSpec>,
 ): work.ProbeSpec {

@@ -1,7 +1,7 @@
 /**
  * Selects which proposed type annotations to keep in a file. It writes them all, drops those that cause new compiler errors or
- * fail the validation rules in type-validation.ts, and repeats until the program has no new errors. All agents of the types goals go
- * through this step.
+ * fail the validation rules in type-validation.ts, and repeats until the program has no new errors. Both built-in agents of the
+ * goals that add types go through this step. An error is "closed" if a change removes it, and "opened" if a change introduces it.
  */
 import type { Compiler, Diagnosis, CompilerError } from './compiler.ts';
 import { codeOffset, listFunctions } from './functions.ts';
@@ -10,10 +10,12 @@ import type { FileRecording } from './record.ts';
 import { validateNewTypes } from './type-validation.ts';
 
 export interface AdoptionResult {
+  /** The annotated file, or the original text if the proposals fix no error. */
   readonly text: string;
   readonly kept: readonly Proposal[];
   readonly closed: readonly string[];
   readonly dropped: readonly { readonly proposal: Proposal; readonly because: string }[];
+  /** The number of compiler passes that were used. */
   readonly verdicts: number;
 }
 
@@ -30,8 +32,9 @@ export interface ErrorDiff {
 }
 
 /**
- * Compares the errors before and after a type change. An error that stays at the same position with a different message counts as
- * neither closed nor new, because a more precise type often changes the wording.
+ * Compares the errors before and after a type change, and returns the keys of the closed errors and the opened errors. Errors are
+ * matched by `at`, a position that ignores comments, types and whitespace. An error that stays at its position with a different
+ * message is neither closed nor opened, because a more precise type often changes the wording.
  */
 export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
   const positionKey = ({ path, at }: CompilerError): string => `${path} ${at}`;
@@ -62,6 +65,11 @@ export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
   return { closed, opened };
 }
 
+/**
+ * Finds a subset of `proposals` that fixes errors in `path` without adding any. `recording` holds the values that the file's
+ * functions received during the tests, against which the types are validated. A proposal's `place` is the index of its function
+ * in the file.
+ */
 export function adoptProposals(
   compiler: Compiler,
   path: string,
@@ -108,7 +116,8 @@ export function adoptProposals(
     }
     kept = kept.filter((proposal) => !objections.has(proposal));
   }
-  // Some proposals may have been dropped for errors that others caused. Retry each one together with those that were kept.
+  // `collateral` holds the proposals that were dropped because of a new error. Another proposal may have caused that error, so
+  // retry each one together with the proposals that were kept.
   for (const proposal of collateral.slice(0, RETRIES_MAX)) {
     if (isOutOfTime()) break;
     const { change } = evaluate([...kept, proposal]);
@@ -125,8 +134,8 @@ export function adoptProposals(
   return { text, kept: text === original ? [] : kept, closed: text === original ? [] : change.closed, dropped, verdicts };
 
   /**
-   * Attributes each new error to the innermost newly annotated function around it. If there is none, blames half of the
-   * proposals, as in a bisection.
+   * Attributes each new error to the innermost newly annotated function around it. If no error lies in such a function, it blames
+   * the first half of the proposals, as in a bisection, starting with the proposals for statements.
    */
   function blameProposals(set: readonly Proposal[], opened: readonly CompilerError[]): Map<Proposal, string> {
     const found = new Map<Proposal, string>();

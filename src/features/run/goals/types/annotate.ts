@@ -74,6 +74,7 @@ export function canAnnotate(ts: TypeScript, source: classic.SourceFile, node: Fu
   return findJsDocHost(ts, source, node) !== null && (hasUndocumented || documented.length === 0);
 }
 
+/** Adds `: type` to each untyped parameter. A lone arrow function parameter without parentheses also gets those. */
 function typeScriptEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
   const edits: Edit[] = [];
   const parameters = valueParameters(ts, node);
@@ -117,6 +118,9 @@ function startsLine(text: string, at: number): boolean {
   return /^[ \t]*$/.test(text.slice(text.lastIndexOf('\n', at - 1) + 1, at));
 }
 
+/**
+ * Writes the `@param` tags: as a new block, as added tags in the existing block, or as the type of an existing tag that has none.
+ */
 function jsDocEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
   const host = findJsDocHost(ts, source, node);
   if (host === null) return [];
@@ -188,6 +192,9 @@ function newBlock(ts: TypeScript, source: classic.SourceFile, host: classic.Node
   return { at, end: at, text: `${block}${eol}${indent}` };
 }
 
+/**
+ * Adds tag lines to an existing JSDoc block. `after` is its last `@param` tag, if any. A one-line block becomes a multi-line one.
+ */
 function extendBlock(
   source: classic.SourceFile,
   block: classic.JSDoc,
@@ -220,6 +227,7 @@ function extendBlock(
   return { at: end, end, text: `${indent} *${eol}${added}${eol}` };
 }
 
+/** Puts a one-line `@type` block above a statement that starts its line and has no JSDoc yet. */
 function statementEdits(ts: TypeScript, source: classic.SourceFile, { start, type }: StatementType): Edit[] {
   const { text } = source;
   if (!startsLine(text, start)) return [];

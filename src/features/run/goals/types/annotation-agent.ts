@@ -1,8 +1,9 @@
 /**
- * The shared main function of the two agent programs of the types goals. `recorder` derives types from values recorded during the
- * tests, and `infer` derives them from how the code uses each value. Both read their task, get the annotated text from the
- * compiler service (client.ts), write the file and print a summary. The goal's judge decides whether the change may land. If no
- * error can be fixed, the file is left unchanged.
+ * The shared main function of the two agent programs of the `types` and `type-errors` goals. `recorder` derives types from values
+ * recorded during the tests, and `infer` derives them from how the code uses each value. Both read their task, get the annotated
+ * text from the compiler service (client.ts), write the file and print a summary. The goal's judge decides whether the change may
+ * land. If no error can be fixed, the file is left unchanged. The "shared directory" is where the goal's probe left files for its
+ * agents and judge.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

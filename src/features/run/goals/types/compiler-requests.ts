@@ -1,7 +1,14 @@
 /**
- * The requests ("questions") that the compiler service of the types goals handles, and their implementation. The same code runs
- * in the service (service.ts) and, as a fallback, in the client's own process. Compilers are cached by package and mode, and
- * diagnostics by the content of the sources.
+ * The requests that the compiler service of the `types` and `type-errors` goals handles, and their implementation:
+ *
+ * - `diagnose` lists a package's compiler errors.
+ * - `annotate` returns a file's text with types added.
+ * - `judge` compares a changed checkout with its `base` checkout, and lists reasons to reject the change.
+ * - `untrue` finds existing annotations that the tests contradict.
+ *
+ * A "recording" holds the values that each function received during the package's tests. An error is "closed" if a change removes
+ * it, and "opened" if a change introduces it. The same code runs in the service (service.ts) and, as a fallback, in the client's
+ * own process. Compilers are cached by package and mode, and diagnostics by the content of the sources.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -14,6 +21,7 @@ import type { Recording } from './record.ts';
 import { accepts, primitivePart } from './shapes.ts';
 import { classMatcher, parameterShape, validateNewTypes, collectAnnotations, type TypeAnnotation } from './type-validation.ts';
 
+/** Where proposed types come from: `infer` uses the way the code uses a value, and `recorder` uses the recording. */
 export type Agent = 'infer' | 'recorder';
 
 export type CompilerRequest =
@@ -37,7 +45,9 @@ export interface DiagnoseAnswer extends Diagnosis {
 export interface AnnotateAnswer {
   readonly text: string;
   readonly closed: readonly string[];
+  /** The number of proposed annotations that were written. */
   readonly kept: number;
+  /** The reason for each proposal that was dropped. */
   readonly dropped: readonly string[];
 }
 export interface JudgeVerdict {
@@ -57,7 +67,10 @@ export interface CompilerResponses {
   readonly untrue: UntrueAnswer;
 }
 
-/** A compiler for a large package uses about 300 MB. This allows two packages, each in both modes. */
+/**
+ * A compiler for a large package uses about 300 MB. This allows two packages, each in both modes: `strict` (forced strict
+ * checking) and `own` (the package's own tsconfig.json).
+ */
 const COMPILERS_MAX = 4;
 const DIAGNOSES_MAX = 64;
 const NOT_RECORDED = 'the code changed since its values were recorded';
@@ -150,6 +163,10 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
   return created;
 }
 
+/**
+ * Rejects a change that introduces errors (rule `noise`), breaks a rule of `validateNewTypes`, or adds an annotation that has no
+ * effect (rule `needless`).
+ */
 function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge' }>): JudgeVerdict {
   const before = openCompiler({ ...scope, workspace: base });
   const baseDiagnosis = cachedDiagnosis(before, scope);
@@ -183,6 +200,9 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
   return { closed: opened.length > 0 ? [] : closed, refused, changed };
 }
 
+/**
+ * Whether the annotation is on a parameter at which an error was closed. A negative `index` marks an annotation of anything else.
+ */
 function closesError(compiler: Compiler, path: string, type: TypeAnnotation, closedAt: ReadonlySet<string>): boolean {
   const source = compiler.source(path)!;
   if (type.index < 0) return false;

@@ -1,8 +1,9 @@
 /**
  * An incremental TypeScript compiler for one package and one set of options. Every checkout is mapped to the same virtual
  * directory, so switching to a checkout that differs in one file recompiles only that file. It uses the repository's own
- * TypeScript if that is older than version 6 and has a language service, and otherwise the one bundled with Skein, and reports
- * which. It never writes files. Installed packages and other files outside the checkout are assumed not to change.
+ * TypeScript if that is older than version 6 and has a language service. Otherwise it uses the TypeScript that is bundled with
+ * Skein, imported here as `classic`. It never writes files. Installed packages and other files outside the checkout are assumed
+ * not to change.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
@@ -45,6 +46,7 @@ export interface Diagnosis {
   readonly items: readonly CompilerError[];
 }
 
+/** Type coverage: the number of identifiers, and how many of them have a type other than `any`. */
 export interface Coverage {
   readonly identifiers: number;
   readonly typed: number;
@@ -203,6 +205,7 @@ export class Compiler {
     return { identifiers, typed };
   }
 
+  /** Returns the compiler options and root files for the mode. */
   #configuration(): { options: classic.CompilerOptions; roots: readonly string[] } {
     const { ts } = this;
     const counted = this.#files.map((path) => this.virtualPath(path));

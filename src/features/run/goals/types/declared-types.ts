@@ -1,7 +1,7 @@
 /**
- * Looks up the parameter types that a package's published ("shipped") declaration files give to its exported functions. Functions
- * are matched by export name, and methods through the instance type of their exported class. Overloads are merged, so a parameter
- * may have any type that one of them allows.
+ * Looks up the parameter types that a package's published declaration files (`.d.ts`) give to its exported functions, so that new
+ * annotations in the implementation can agree with them. Functions are matched by export name, and methods through the instance
+ * type of their exported class. Overloads are merged, so a parameter may have any type that one of them allows.
  */
 import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
@@ -20,19 +20,21 @@ export interface DeclaredParameter {
 export interface DeclaredTypes {
   parameter(node: FunctionNode, index: number): DeclaredParameter | null;
   /**
-   * Looks for a declared function with the same name whose parameter differs from `type`, and returns that parameter's type, or
-   * null. A nested function cannot always be traced to its export, so a name match is reason enough to leave the annotation to a
-   * person.
+   * Looks for a declared function with the same name as `node`. If its parameter at `index` differs from `type`, returns the
+   * declared type as text, and otherwise null. A nested function cannot always be traced to its export, so such a conflict is
+   * reason enough to leave the annotation to a person.
    */
   namesake(node: FunctionNode, index: number, type: classic.Type): string | null;
 }
 
+/** Indexes the declarations of the package in `directory`, both by the function that implements each one and by name. */
 export function readDeclaredTypes(compiler: Compiler, directory: string): DeclaredTypes {
   const { ts, program } = compiler;
   const checker = program.getTypeChecker();
   const bySymbol = new Map<classic.Node, readonly classic.Signature[]>();
   let typesFile = '';
 
+  // Follows aliases and assignments from a symbol to the function or class that implements it.
   const resolveFunction = (symbol: classic.Symbol | undefined): classic.Node | undefined => {
     const target =
       symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(symbol) : symbol;
@@ -57,6 +59,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     if (ts.isBinaryExpression(expression)) return resolveExpression(expression.right);
     return undefined;
   };
+  // Records the declared signatures of an implementation, and then those of its methods.
   const pair = (implementation: classic.Symbol | undefined, declared: classic.Type): void => {
     const node = resolveFunction(implementation);
     if (node === undefined || bySymbol.has(node)) return;
@@ -120,6 +123,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     }
   }
 
+  // Returns how the file `path` can name a type: a primitive, or `import('…').Name` for a non-generic export. Otherwise null.
   const importableName = (type: classic.Type, path: string): string | null => {
     const plain =
       ts.TypeFlags.String |
@@ -148,6 +152,8 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         one.initializer === undefined,
     ).length;
 
+  // Whether `type` differs from the union of the declared `types`, ignoring null and undefined. A declared `any` or `unknown`
+  // always differs.
   const differs = (types: readonly classic.Type[], type: classic.Type): boolean => {
     const bare = (of: classic.Type): classic.Type => checker.getNonNullableType(of);
     const vague = types.some((declared) => (declared.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0);

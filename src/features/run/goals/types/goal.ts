@@ -6,7 +6,10 @@ import { fileURLToPath } from 'node:url';
 import type { Goal, GoalPlan, GoalScene } from '../engine/goal-types.ts';
 
 const programPath = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
-/** Maps agent names to their programs for each mode. An agent belongs to one goal, so each goal needs its own names. */
+/**
+ * Maps agent names to their programs, for the mode `strict` (the `types` goal) and the mode `own` (the `type-errors` goal). An
+ * agent belongs to one goal, so each goal needs its own names.
+ */
 const AGENTS = {
   strict: { recorder: 'recorder-agent', infer: 'infer' },
   own: { 'recorder-own': 'recorder-agent', 'infer-own': 'infer' },
@@ -31,7 +34,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
         timeout: PROBE_MS_MAX,
         when: 'first',
         sandboxed: false,
-        keeps: false, // do not cache the result, since its tasks need this run's recording
+        keeps: false, // do not cache the result: its tasks need the test values that this run records
       },
     ],
     agents: Object.entries(AGENTS[mode]).map(([agent, program]) => ({

@@ -14,7 +14,7 @@ export interface Instrumented {
 }
 
 export interface InstrumentOptions {
-  /** The id of the file's first function (and, below, its first class). The n-th one is reported as that id plus n. */
+  /** The id of the file's first function. Later functions get consecutive ids. `firstClass` does the same for classes. */
   readonly firstFunction: number;
   readonly firstClass: number;
   /** Absolute path of the recorder runtime. */
@@ -22,10 +22,17 @@ export interface InstrumentOptions {
   readonly module: boolean;
 }
 
+/**
+ * Wraps each function body in `try`/`catch`/`finally`, with calls to the recorder: `enter` at the start, `gave` around each
+ * returned value, `threw` on an exception and `leave` at the end. Each class registers itself through `owns`. The placeholder
+ * `unseen` stands for a destructured parameter of an arrow function. Returns null if the file does not parse or is already
+ * instrumented.
+ */
 export function instrument(ts: TypeScript, path: string, text: string, options: InstrumentOptions): Instrumented | null {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   if (text.includes('__skeinRecorder') || syntaxErrors(source) > 0) return null;
   const edits: { at: number; order: number; text: string }[] = [];
+  // `order` is negative for text that closes a wrapper, positive for text that opens one, and 0 otherwise.
   const insert = (at: number, order: number, added: string): void => void edits.push({ at, order, text: added });
 
   const load = options.module

@@ -9,6 +9,10 @@ import { readPackageScope, type TaskInput } from './annotation-agent.ts';
 import { queryCompiler } from './client.ts';
 import { newLintMessages } from './linter.ts';
 
+/**
+ * `workspace` is the checkout with the change, `base` is the one without it, and `shared` is the directory with the probe's
+ * files.
+ */
 interface JudgeQuestion {
   readonly workspace: string;
   readonly base: string;

@@ -89,6 +89,10 @@ export function unitTestLines(workspace: string, directory: string, checks: read
   return [...new Set(lines)];
 }
 
+/**
+ * Splits a command line at `&&` and `;`, replaces calls of package scripts with their commands, and drops the commands that run
+ * no tests.
+ */
 function expandScripts(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
   return line
     .split(/\s*(?:&&|;)\s*/)
@@ -131,6 +135,7 @@ function withoutCoverage(line: string): string {
     .replace(/\s--(?:lines|branches|functions|statements)[= ]\d+/g, '');
 }
 
+/** The paths of an entry point's implementation (`code`) and of its declaration file (`types`). */
 export interface Entry {
   readonly code: string;
   readonly types: string;

@@ -1,7 +1,10 @@
 /**
- * The probe program of the types goals. For each package it reports the compiler errors and the annotations that the tests
- * contradict. It creates one task per file that an agent can improve, imported files first. It reads SKEIN_PROBE_FILE and prints
- * one JSON object per line. It stops at its deadline and reports what it skipped.
+ * The probe program of the goals `types` (mode `strict`: JavaScript under forced strict checking) and `type-errors` (mode `own`:
+ * the repository's own tsconfig.json). For each package it reports the compiler errors. It then runs the tests to make a
+ * "recording" of the values that each function receives, and reports the annotations that those values contradict. Finally it
+ * creates one task per file that an agent can improve, imported files first.
+ *
+ * It reads SKEIN_PROBE_FILE and prints one JSON object per line. It stops at its deadline and reports what it skipped.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -21,10 +24,12 @@ import { showCommand } from './show-command.ts';
 
 /** The fields of the probe's input that are used here. */
 interface ProbeQuestion {
+  /** The directory of the one package to check, or null for all packages. */
   readonly argument: string | null;
   readonly workspace: string;
   readonly files: readonly string[];
   readonly checks: readonly CheckLine[];
+  /** A directory for files that the probe passes to the agents and the judge. */
   readonly shared: string;
   /** In ms since the epoch. */
   readonly deadline: number;
@@ -43,6 +48,7 @@ const CONTRADICTIONS_MAX = 20;
 const RECORDING_SHARE = 0.5;
 /** In a larger monorepo, the user should select a package: `--goal "types packages/x"`. */
 const PACKAGES_MAX = 16;
+/** The time limit for trying one built-in agent on one file in `isFixable`. */
 const PROPOSALS_MS = 30_000;
 const ERRORS_SHOWN = 40;
 const ERROR_LENGTH = 250; // a task's input is limited to 16 KiB
@@ -194,8 +200,8 @@ function testLine(commands: readonly string[]): string {
 }
 
 /**
- * Runs the tests under the recorder. Returns the recording's file name in the shared directory, or reports why there is none and
- * returns null.
+ * Runs the tests with instrumented sources, and saves the recording as `name` in the shared directory. Returns that name and the
+ * test commands. If nothing was recorded, it reports that and returns null.
  */
 async function recordTests(
   pkg: Package,
@@ -290,8 +296,8 @@ async function emitTask(
 }
 
 /**
- * Whether a task for this file could succeed. The built-in agents are tried in advance, to avoid creating tasks that they cannot
- * do. Any other agent is assumed to be able to.
+ * Whether a task for this file could succeed. The two built-in agents are tried in advance, to avoid creating a task that neither
+ * can do. The answer is assumed to be yes if any other agent takes part, or if there is no time to try.
  */
 async function isFixable(path: string, scope: PackageScope, recording: string | null): Promise<boolean> {
   if (rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) || timeLeft() < PROPOSALS_MS) return true;

@@ -52,6 +52,11 @@ function untypedFunctions(compiler: Compiler, path: string): UntypedFunction[] {
   return found;
 }
 
+/**
+ * Proposes parameter types from the recorded values. Each function has a `slot` with its number of completed `calls` and, in
+ * `given`, a "shape" per argument. A shape summarises the values seen: `n` counts them all, `u` counts those that were
+ * `undefined`, and `a.e` is the shape of array elements.
+ */
 export function proposeFromRecording(
   compiler: Compiler,
   path: string,
@@ -116,6 +121,10 @@ const WELL_KNOWN_CLASSES: Readonly<Record<string, string>> = {
   'node:http#ServerResponse': "import('node:http').ServerResponse",
 };
 
+/**
+ * Returns a function that turns a recorded class label into a type name that is valid at `node`, or null. A class of the package
+ * has the label `own:<path>#c<n>` for the n-th class of a file, or `#f<n>` for a constructor function.
+ */
 function classNameResolver(compiler: Compiler, path: string, node: FunctionNode): ClassName {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
@@ -149,6 +158,9 @@ function classNameResolver(compiler: Compiler, path: string, node: FunctionNode)
   };
 }
 
+/**
+ * Applies the compiler's "infer from usage" fix to a copy of the text, and proposes the types that it wrote if they are simple.
+ */
 export function proposeFromUsage(compiler: Compiler, path: string): Proposal[] {
   const { ts } = compiler;
   const source = compiler.source(path);
@@ -196,6 +208,7 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
     const after = ts.createSourceFile(path, fixed, ts.ScriptTarget.Latest, true);
     const had = new Map<string, number>();
     for (const { node, name } of collectAnnotations(ts, source).declared) had.set(`${name} ${node.getText(source)}`, 1);
+    // The `index` -3 marks the annotation of a variable or member, as opposed to a parameter or return type.
     const added = collectAnnotations(ts, after).declared.find(
       ({ index, name, node }) => index === -3 && !had.has(`${name} ${node.getText(after)}`),
     );

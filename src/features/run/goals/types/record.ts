@@ -40,7 +40,10 @@ export interface Recording {
 export interface FileRecording {
   /** A hash of the code without comments and types. The recording is valid only for code with the same hash. */
   readonly code: string;
-  /** Indexed by the function's order in the file. Null if no call completed without throwing. */
+  /**
+   * One `Slot` per function, in source order. A slot counts the function's calls and summarises its arguments (`given`), `this`
+   * (`self`) and results. Null if no call completed without throwing.
+   */
   readonly functions: readonly (Slot | null)[];
 }
 
@@ -52,7 +55,7 @@ export interface RecordRequest {
   readonly deadlineMs: number;
 }
 
-/** Each test process writes one file. Files beyond this limit are ignored. */
+/** Each test process writes its part of the recording to one file. Files beyond this limit are ignored. */
 const PARTS_MAX = 4096;
 const KILL_GRACE_MS = 2_000; // between SIGTERM and SIGKILL
 
@@ -66,6 +69,9 @@ export async function recordTestValues(request: RecordRequest): Promise<Recordin
   }
 }
 
+/**
+ * Instruments a copy of the checkout in `directory`, runs the test commands there, and merges what each test process recorded.
+ */
 async function recordIn(directory: string, request: RecordRequest, started: number): Promise<Recording> {
   const { workspace, files } = request;
   const { ts } = compilerFor(join(workspace, request.package));
@@ -130,7 +136,10 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
   return { commands: request.commands, exits, durationMs: Date.now() - started, notes, files: out };
 }
 
-/** Replaces class labels, whose numeric ids are specific to this run, with stable ones made of the file and index. */
+/**
+ * The recorder labels the package's classes (`own#c7`) and constructor functions (`own#f7`) with ids that count across all files.
+ * This replaces them with labels that name the file and the index in it, such as `own:lib/a.js#c0`.
+ */
 function stabilizeLabels(text: string, owners: ReadonlyMap<string, string>): string {
   return text.replace(/own#[fc]\d+/g, (label) => owners.get(label) ?? label);
 }

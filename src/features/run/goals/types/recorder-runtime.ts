@@ -12,7 +12,13 @@
 
 type Constructor = Function;
 
-/** A mutable form of `Shape`. shapes.ts documents the one-letter fields, each of which counts the values of one kind. */
+/**
+ * A summary of the values seen at one position, such as one argument (a mutable form of `Shape` in shapes.ts). `n` counts all
+ * values. The other fields count one kind each: `u` undefined, `l` null, `i` bigint, `y` symbol, `x` not inspected, `b` booleans
+ * as [true, false], `s` strings, `d` numbers, `f` functions, `a` arrays, `o` plain objects and `c` class instances by prototype
+ * chain. Within those, `v` lists the distinct values (null if there are too many), `k` counts classes, `e` is the shape of the
+ * elements and `m` counts truncated arrays.
+ */
 interface MutableShape {
   n: number;
   u?: number;
@@ -28,11 +34,16 @@ interface MutableShape {
   o?: MutableMembers;
   c?: Record<string, MutableMembers>;
 }
+/** A summary of `n` objects. `p` has the shape of each property, and `m` is nonzero if some properties were left out. */
 interface MutableMembers {
   n: number;
   p: Record<string, MutableShape>;
   m: number;
 }
+/**
+ * All that was recorded for one function: the calls that completed or threw, and the shapes of its arguments (`given`), `this`
+ * and result.
+ */
 interface MutableSlot {
   calls: number;
   threw: number;
@@ -40,6 +51,9 @@ interface MutableSlot {
   self: MutableShape;
   result: MutableShape;
 }
+/**
+ * A call in progress. `full` says whether its values are described in depth. A string in `given` is a code from `repeatedKind`.
+ */
 interface Call {
   readonly id: number;
   readonly given: (MutableShape | string)[];
@@ -115,6 +129,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const ownLabels = new NativeWeakMap<object, string>();
   const foreignLabels = new NativeWeakMap<object, string>();
 
+  // Names a class by its origin: `own#…` (the package), `global#Map`, `node:http#Server` or `other#Name`.
   function label(constructor: Constructor): string {
     const cached = ownLabels.get(constructor) ?? known.get(constructor) ?? foreignLabels.get(constructor);
     if (cached !== undefined) return cached;
@@ -156,6 +171,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   // ---- shapes -------------------------------------------------------------------------------------------------------
+  // A placeholder that instrumented code passes for an argument that it cannot read.
   const unseen = (): void => undefined;
 
   function describe(value: unknown, depth: number): MutableShape {
@@ -193,6 +209,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return { n: 1, o: members };
   }
 
+  // Records the entries of a Map or Set as the pseudo-properties `key` and `value`.
   function contents(value: object, map: boolean, members: MutableMembers, depth: number): void {
     const iterator: unknown = apply(map ? mapEntries : setValues, value, []);
     const key: MutableShape = { n: 0 };
@@ -289,8 +306,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   /**
-   * Fast path for a primitive whose kind was already seen here and that adds no new information. Returns a one-letter code for
-   * it, or else null.
+   * Fast path for a string, number, boolean, null or undefined that would change only the counts in `seen`. Returns a one-letter
+   * code for its kind, which `countRepeat` takes. Returns null for any other value.
    */
   function repeatedKind(value: unknown, seen: MutableShape | undefined): string | null {
     if (seen === undefined) return null;
@@ -382,6 +399,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     }
   }
 
+  // The API that instrumented functions call: `enter` at the start, `gave` with the returned value, `threw` on an exception and
+  // `leave` at the end.
   const recorder = {
     unseen,
     /** Registers a class of the package. Called from a static block in the class body. */

@@ -17,6 +17,10 @@ const SAFE_FIXES = new Set([
 ]);
 const TRIES_MAX = 24;
 
+/**
+ * Fixes the file `path`, beginning from the text `start`. Returns the new text and the keys of the errors that are gone
+ * (`closed`).
+ */
 export function applySafeFixes(
   compiler: Compiler,
   path: string,
