@@ -1,6 +1,6 @@
 /**
- * Opens a run in this process, as a new or a resumed one: its host, its process supervisor and its control socket. When the run
- * ends, everything that it started is closed, and its store has all that a resume needs.
+ * Opens a new or resumed run in this process: its host, its process supervisor (`warden` in metrics and halt records) and its
+ * command socket. When the run ends, everything that it started is closed, and its store has all that a resume needs.
  */
 import { mkdir } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
@@ -48,8 +48,8 @@ import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { RunWatch } from './monitoring.ts';
 
 /**
- * The sampling interval for event loop lag. Sampling every millisecond would use 2% of a core for days, and this uses a third of
- * that.
+ * The sampling interval for event loop lag. Sampling every millisecond would use 2% of a core for as long as the run lasts. This
+ * interval uses a third of that.
  */
 const LAG_SAMPLE_MS = 5;
 
@@ -105,6 +105,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   await mkdir(places.workspaces(run), { recursive: true });
   const initialFingerprint = fingerprint({ exec: direct }, repository);
   initialFingerprint.catch(() => {}); // awaited below, where a failure triggers the cleanup
+  // Cleanup functions. They run in reverse order, so one that is added with `unshift` runs last.
   const closers: (() => Promise<unknown>)[] = [];
   const closeAll = async (): Promise<void> => {
     for (const close of closers.splice(0).toReversed()) await close();
@@ -122,10 +123,13 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     const halts = new HaltRegister({ path: places.haltRecord });
     closers.push(async () => halts.close());
     const scopes = [`run/${run}`, ...options.scopes];
+    // Tracks the running agents' use of tokens, RAM and other resources against the run's limits.
     const meter = new Meter(run, options.limits, options.used);
     const neighbours = new ConcurrentRuns();
     closers.push(async () => neighbours.leave());
     const { agentsMax, agentsShared = false } = options.limits;
+    // Decides when an agent may start: the machine must have a free slot, and after a halt the agents resume in stages. With
+    // `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among them.
     const staged = new StagedAgents({
       register: halts,
       scope: `run/${run}`,
@@ -136,7 +140,10 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       operator: () => openHome(places),
       durations: () => successfulDurations(requireView(host)),
     });
-    /** A process that is killed because the run's shared memory limit was reached is retried with lower concurrency. */
+    /**
+     * Runs a program under the supervisor, and charges it to the run's meter unless it is one of Skein's own `plumbing` commands.
+     * `result.over` is set if a resource limit killed the program. If it can be retried, fewer agents run at once from then on.
+     */
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), meter.account];
       const result = await (
@@ -145,6 +152,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
       return result;
     };
+    // A worker thread for CPU-heavy functions.
     const pure = createPureThread();
     closers.push(() => pure.close());
     const blobs = fileBlobs(places.blobs(run));
@@ -152,6 +160,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     const emitNews = (news: RunNews): void => {
       for (const listener of listeners) listener(news);
     };
+    // The long-running helper programs of the run's goals, created on first use.
     let started: Services | null = null;
     const getServices = (): Services => {
       if (started === null) {
@@ -177,6 +186,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     };
     const onWait = (wait: work.Wait): Promise<void> => host.send(work.WaitIntent, wait);
     const secrets = new PassedSecrets(options.passEnv, options.agents);
+    // The agent memory that this run's agents share.
     const memory = new SharedMemory({
       places,
       repository,
@@ -352,8 +362,8 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
 }
 
 /**
- * Delays all activities until `ready`. Those that a crash interrupted are rerun at once, and must not touch files before the
- * process supervisor has killed their leftover processes.
+ * Delays all activities until `ready` resolves, which happens when the process supervisor has connected. Activities that a crash
+ * interrupted are rerun at once, and must not touch files before the supervisor has killed their leftover processes.
  *
  * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
  * stored.

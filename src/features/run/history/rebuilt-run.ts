@@ -1,7 +1,10 @@
 /**
- * Rebuilds the records of a run from its ledger, and from the journaled activity outcomes whose hashes are in the ledger. This
- * allows forking a session that an earlier version recorded, whose records a replay cannot confirm. A change that had not landed
- * becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked as usual.
+ * Rebuilds the records of a run from its ledger, and from the journaled activity outcomes whose hashes are in the ledger. Forking
+ * a run normally confirms its records by replay, which fails for a session that an earlier version of Skein recorded. Such a
+ * session is forked from rebuilt records instead.
+ *
+ * A change that had not landed becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked
+ * as usual. `fence` is the number of an attempt within its task.
  */
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import { work } from '../../../core/contracts/index.ts';
@@ -14,8 +17,8 @@ import type { RunView } from '../types.ts';
 const FILES_IN_RECORD = 50;
 
 /**
- * Returns the rebuilt records, or null for a fork, whose ledger lacks its earlier history. It uses only those parts of `view`
- * that `unfounded` verifies against the ledger.
+ * Returns the rebuilt records, or null for a fork, whose ledger lacks its earlier history. `view` holds the run's stored records.
+ * Only those parts of it are used that `ledgerDiscrepancies` (verify-records.ts) verifies against the ledger.
  */
 export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
@@ -36,6 +39,7 @@ export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: L
 /** The fields of all kinds of ledger entry. Each kind has only some of them. */
 type Body = Readonly<{
   forked?: string;
+  /** The number of tasks that the run starts with, or the ids of tasks that were added later. */
   tasks?: number | readonly string[];
   key: string;
   outcome: string;
@@ -44,10 +48,12 @@ type Body = Readonly<{
   fence: number;
   agent: string;
   cost: number | null;
+  /** The agent's declared price of an attempt, used if it reported no `cost`. */
   declared: number | null;
   durationMs: number;
   refused?: readonly work.Violation['rule'][];
   landed: string;
+  /** The commit on which the checks ran: the landed one, or the last commit of the batch that it landed with. */
   checkedAs: string | null;
   verifiedBy?: readonly string[];
   newTests?: readonly string[];
@@ -72,6 +78,7 @@ class RunRebuilder {
     this.#probes = new Map(probes.map((spec, order) => [spec.name, newProbe(spec, order, sandbox)]));
   }
 
+  /** Stores an activity's result. The result of a `take/<task>` activity also gives the task's current attempt its diff. */
   onOutcome(key: string, value: unknown): void {
     if (value === undefined || value === null) return;
     this.#results.set(key, value);
@@ -82,6 +89,10 @@ class RunRebuilder {
       this.#amend(task, task.fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
   }
 
+  /**
+   * Applies one ledger entry. A `cost` entry adds an attempt, which counts as interrupted until a `decision` rejects it or an
+   * `effect` lands it.
+   */
   onEntry(kind: string, body: Body, time: number): void {
     this.#times = { first: this.#times?.first ?? time, last: time };
     const { tasks = [], fence, agent } = body;
@@ -143,6 +154,9 @@ class RunRebuilder {
     ];
   }
 
+  /**
+   * Completes a task's record: a landed task gets its check verdicts, and an interrupted attempt with a diff becomes resumable.
+   */
   #finished(task: work.TaskRecord): work.TaskRecord {
     const check = this.#results.get(`check/${this.#owners.get(task.checkedAs ?? '')}`) as work.CheckResult | undefined;
     if (task.state === 'landed') return { ...task, verdicts: check?.verdicts ?? [] };

@@ -8,7 +8,7 @@ import type { Outcome } from '../../../platform/types.ts';
 import type { ReplayReport } from '../types.ts';
 import { runHostIdentity } from '../work-host.ts';
 
-/** Replays one session (`life`) of a run. */
+/** Replays one session of a run, from its journal (`journaled`). */
 export function replayRunSession(
   repository: string,
   run: string,
@@ -19,6 +19,10 @@ export function replayRunSession(
   return replay({ rooms: [() => new WorkActor()], seed: `${realm}/${host}`, host, life: journaled, entries });
 }
 
+/**
+ * Replays every session (`logs.lives`), and reports the first divergence from the ledger. A divergence in a session of an earlier
+ * Skein version is expected, so it is reported only if no other session diverges.
+ */
 export async function replayRun(places: Places, repository: string, run: string): Promise<Outcome<ReplayReport>> {
   const logs = readRunLogs(places.store(run));
   const gaps = journalGaps(logs);

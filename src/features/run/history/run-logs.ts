@@ -1,6 +1,7 @@
 /**
  * Reads the ledger and journal of a run, and checks that the journal is complete and matches the ledger. It reads the store's
- * files directly and changes nothing. A "life" or "incarnation" is one opening of the store, which users see as a session.
+ * files directly and changes nothing. Users see each incarnation of the run's host as a session, and `lives` holds the journal of
+ * each one.
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/index.ts';
 import * as work from '../../../core/contracts/work.ts';
@@ -31,7 +32,10 @@ export function parseEntryBody({ body }: LedgerEntry): Readonly<Record<string, u
   }
 }
 
-/** Whether this session was recorded by a version of Skein with other decision rules, according to the signed ledger. */
+/**
+ * Whether a session was recorded by a version of Skein with other decision rules. That is the case if no `config` entry of the
+ * ledger, up to that session, names the current `RULES_VERSION`.
+ */
 export function isOfEarlierVersion(entries: readonly LedgerEntry[], session: number): boolean {
   return !entries.some((entry) => {
     const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};

@@ -1,10 +1,10 @@
 /**
  * Stores facts from finished runs in the repository's memory, for planning later runs: how long checks, agents and tasks took,
- * which agent finished a task, and why a task was rejected.
+ * which agent finished a task, and why a task was rejected. A run is "learned" once its facts are stored.
  *
  * Each fact is one memory entry, which later runs revise. It applies only to the same check, agent or task text, and is ignored
- * after 30 days. Planning reads the committed records without opening the memory. Facts are written when the next run starts, or
- * when the memory is queried.
+ * after 30 days. Runs are learned when the next run starts, or when the memory is queried. Planning does not open the memory: it
+ * reads the memory's committed records, and adds the facts of the runs that are not learned yet.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -74,7 +74,10 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
   return [...facts, ...taskFacts.toSorted((a, b) => b.ms - a.ms).slice(0, TASKS_MAX)];
 }
 
-/** Erases the memory, and marks all existing runs as learned, so that their facts are not stored again from their records. */
+/**
+ * Erases the repository's memory and its proposals. All existing runs are marked as learned, so that their facts are not stored
+ * again.
+ */
 export async function forgetRuns(repository: string): Promise<void> {
   const { home } = repositoryPlaces(repository);
   (await import('../../memory/open.ts')).forgetMemory({ home });

@@ -6,7 +6,10 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { blobPath } from '../../../runtime/embedded/blobs.ts';
 
-/** A label for messages, and a value that may contain blob references at any depth. */
+/**
+ * Something that refers to blobs: its name for messages, and a value that may contain `{ sha256, bytes }` references at any
+ * depth.
+ */
 export type Referrer = readonly [name: string, value: unknown];
 
 /**

@@ -38,6 +38,7 @@ export interface TranscriptPage {
 
 const PAGE_BYTES = 64 * 1024;
 
+/** A transcript file that has been read before. Its reader remembers the position. */
 interface Followed {
   readonly reader: TranscriptReader;
   header: Omit<Transcript, 'events'>;
@@ -61,8 +62,8 @@ export class RunTranscripts {
   }
 
   /**
-   * Yields the new events of every transcript, or of one task's. An ended transcript grows only if its attempt is repeated, so it
-   * is read only with `alsoEnded`.
+   * Yields the new events of every transcript, or only of the transcripts of `task`. A transcript that has ended is skipped
+   * unless `alsoEnded` is true, because it grows only if its attempt is repeated.
    */
   *readNew(task: string | null, alsoEnded: boolean): Generator<Transcript> {
     const directory = transcriptDirectory(this.#places, this.#run);

@@ -31,7 +31,10 @@ interface Attempt {
   readonly agent: string;
   /** 0 if the cost is unknown. Such attempts are counted in `unknownCosts`. */
   readonly cost: number;
-  /** The outcome, or '' if there is no verdict: the attempt is running, was interrupted or lost to a competing agent. */
+  /**
+   * How the attempt ended: `landed as <commit>` or `refused`. It is '' if the attempt is running, was interrupted or lost to a
+   * rival.
+   */
   readonly end: string;
 }
 
@@ -46,7 +49,10 @@ interface LedgerState {
   readonly asked: string | undefined;
   /** The groups of tasks that were added later: their ids, and the hash of their specs. */
   readonly found: readonly { readonly tasks: readonly string[]; readonly asked?: string }[];
-  /** The hash of all records at the end of the last session, or null if a later session may have changed them. */
+  /**
+   * The hash of all records at the end of the last session. Null if there is none, or a later session may have changed the
+   * records.
+   */
   readonly records: string | null;
   /** Null unless the run is a fork. */
   readonly inherited: Partial<Inherited> | null;
@@ -56,7 +62,7 @@ interface LedgerState {
 export interface Inherited {
   readonly sums: RunTotals;
   readonly tasks: number;
-  /** The hash of all attempts that had a verdict. */
+  /** The hash of all attempts that had landed or been refused at the time of the fork. */
   readonly decided: string;
   readonly limits: work.Limits;
   readonly asked: string;
@@ -102,8 +108,8 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
 }
 
 /**
- * Yields everything that refers to blobs: the records, and the activity outcomes, which alone refer to the output of agents and
- * later checks.
+ * Yields everything that refers to blobs. The journaled activity outcomes are included, because only they refer to the output of
+ * agents and of later checks.
  */
 function* referrers(view: RunView | null, sessions: readonly JournaledIncarnation[]): Generator<Referrer> {
   for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
@@ -150,6 +156,10 @@ export function hasRecordsHash(entries: readonly LedgerEntry[]): boolean {
   return foldLedger(entries).records !== null;
 }
 
+/**
+ * Compares the run's totals, each attempt, the task specs and the hash of all records with the ledger. The attempts that a fork
+ * inherited are not in its ledger, so they are compared by hash.
+ */
 function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
   const erased = entries.find(({ body, header }) => body === null && COUNTED.has(decodeLedgerHeader(header)?.kind ?? ''));
   if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
@@ -251,6 +261,11 @@ interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly isEstimate?: true;
 }
 
+/**
+ * Derives the run's state from its ledger entries. `config` starts, resumes or forks the run, `cost` records what an attempt
+ * spent, `effect` a landing, `decision` a rejection or delivery, and `checkpoint` the end of a session. `effect` and `decision`
+ * entries can also add tasks.
+ */
 function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   let sums: RunTotals | null = { landed: 0, spent: 0, unknownCosts: 0, used: {} };
   let end: string | null = '';
@@ -286,7 +301,8 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     } else if (kind === 'decision') {
       const { task, fence, agent } = body as { task: string; fence: number; agent: string };
       if (body['refused'] !== undefined) updateAttempt(task, fence, { agent, end: 'refused' });
-      // Opening an ended run only to record a delivery or an external action leaves its records unchanged.
+      // A session that opens an ended run only to record a delivery or an external action, such as a push, changes no records. So
+      // restore the hash that `host.started` cleared.
       if ((body['delivered'] ?? body['sent']) !== undefined && end !== '') records ??= beforeOpening;
     } else if (body['forked'] !== undefined) {
       inherited = body;

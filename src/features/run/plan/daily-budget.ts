@@ -27,8 +27,8 @@ interface BudgetUse {
   /** The time of the oldest spending that still counts. */
   readonly at: Millis;
   /**
-   * Set while `open` is reserved for a session that the run's records do not show yet. `sittings` is the number of sessions
-   * before it, and `by` the reserving process.
+   * Set by a reservation, to keep `open` reserved until the run's records show the new session. `sittings` is the number of
+   * sessions that the run had when it reserved, and `by` is the reserving process.
    */
   readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
 }
@@ -61,6 +61,7 @@ export async function reserveDailyBudget(
     let sittings = 0;
     for (const { run: other, view, isLive } of await runs()) {
       const { taken, open = 0 } = before[other] ?? {};
+      // A live process has just reserved for this run, but its session is not in the records yet. Keep that reservation.
       const isResuming = taken?.sittings === view.run.sittings && taken.at > now - STARTING_MS && isAlive(taken.by);
       state[other] = { ...budgetUseByRun(view, isLive, now), ...(isResuming ? { open, taken } : {}) };
       if (other === run) sittings = view.run.sittings;
@@ -99,8 +100,8 @@ export async function reserveDailyBudget(
 }
 
 /**
- * Preserves a run's spending before its records are deleted. It is stored under a new name, because the run's number may be
- * reused, and counts for 24 hours after the run's last activity.
+ * Preserves a run's spending before its records are deleted. The entry gets a new key, because the run's number may be reused,
+ * and counts for 24 hours after the run's last activity. Keys appear in refusals, as in "run <key> has spent …".
  */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
   const used = budgetUseByRun(view, false, Date.now());
@@ -113,8 +114,8 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
 }
 
 /**
- * Records spending for work that has no run records. The reservation `open` gets its own entry, which expires soon if the process
- * is killed.
+ * Records spending for work that has no run records. The reserved amount, `open`, gets an entry of its own, so that it expires
+ * after `STARTING_MS` if the process is killed.
  */
 export async function recordStandaloneSpending(path: string, name: string, spent: number, open: number): Promise<void> {
   await updateBudgetState(path, (state) => {
@@ -131,6 +132,7 @@ function withoutExpired(state: BudgetState, now: Millis): BudgetState {
   return Object.fromEntries(Object.entries(state).filter(([, used]) => counts(used)));
 }
 
+/** Computes a run's spending in the last 24 hours from its records. A live run also keeps the rest of its cost limit reserved. */
 export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): BudgetUse {
   const { run, tasks } = view;
   const since = now - DAY_MS;
@@ -150,8 +152,8 @@ export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): Bud
 }
 
 /**
- * Returns a run's total cost, including what running agents have reported. The run's record includes that only once they end, or
- * after a crash is resumed.
+ * Returns a run's total cost, including what running agents have reported so far (`metered`). `run.spent` includes an agent's
+ * cost only once the agent has ended, or once the run is resumed after a crash.
  */
 export function spentBy({ run, tasks }: RunView): number {
   const running = tasks.filter(({ state }) => state === 'working' || state === 'vetting');

@@ -48,6 +48,11 @@ const FORMATS_WITHOUT_COST: readonly work.AgentSpec['usage'][] = [
   'qwen-stream-json',
 ];
 
+/**
+ * Validates a request and turns it into the run's spec and plan, or returns the first problem. In order, it reads the tasks,
+ * resolves the agents, detects the checks and the sandbox, plans the goals, sets the limits and schedules the tasks.
+ * `withStandings` adds each agent's reputation, which is used to predict the first agent of each task.
+ */
 export async function prepare(
   io: GitIo,
   opened: OpenRepository,
@@ -121,12 +126,14 @@ export async function prepare(
     tree,
     request,
     checks: detected.checks,
-    agents: agents.value.slice(0, request.agents.length), // excludes a senior agent that is reserved for escalations
+    // Leaves out the senior agent, if it was added only to take over failed tasks.
+    agents: agents.value.slice(0, request.agents.length),
     sandbox: sandbox.mode,
   });
   if (!goalPlan.ok) return goalPlan;
   const goals = goalPlan.value;
   const checks = [...detected.checks, ...goals.checks];
+  // A task's `mends` names a check that the task must improve. Find a task that names an unknown check.
   const repairer = tasks.value.list.find(
     ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
   );
@@ -268,8 +275,8 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
 }
 
 /**
- * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because it could not be
- * enforced.
+ * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because the limit could not
+ * be enforced. `allowances` holds the limits for named agents and for `each` agent.
  */
 function unknownCostProblem(
   agents: readonly work.AgentSpec[],

@@ -68,6 +68,7 @@ export type SameClass = (label: string, type: classic.Type) => boolean;
 const YES: Judgement = { answer: 'yes', because: '' };
 const DEPTH = 6;
 
+/** Returns the worse of two judgements, in the order `no`, `unknown`, `yes`. */
 const worse = (a: Judgement, b: Judgement): Judgement =>
   a.answer === 'no' || (a.answer === 'unknown' && b.answer !== 'no') ? a : b;
 
@@ -83,6 +84,11 @@ export function primitivePart({ n, u, l, b, s, d, i, y }: Shape, strictNullCheck
 const better = (a: Judgement, b: Judgement): Judgement =>
   a.answer === 'yes' || (a.answer === 'unknown' && b.answer !== 'yes') ? a : b;
 
+/**
+ * Judges whether `type` admits every value in `shape`. Each kind of value must fit at least one member of a union, and the result
+ * is the worst judgement over all kinds. A class label is a string such as `global#Map`, or `other#Name` for a class of unknown
+ * origin.
+ */
 export function accepts(
   ts: TypeScript,
   checker: classic.TypeChecker,
@@ -228,6 +234,10 @@ export type ClassName = (label: string) => string | null;
 /** A larger union would only list what the tests happened to pass. */
 const MEMBERS_MAX = 2;
 
+/**
+ * Returns the text of a type for the recorded values. Returns null if they include functions, plain objects or uninspected
+ * values, or are of too many kinds.
+ */
 export function shapeToType(shape: Shape, resolveClassName: ClassName, depth = 0): string | null {
   if (shape.x !== undefined || shape.f !== undefined || shape.o !== undefined || shape.n === 0) return null;
   const members: string[] = [];

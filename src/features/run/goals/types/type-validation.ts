@@ -1,7 +1,11 @@
 /**
  * Validates the type annotations that a change adds to a file, and reports the rule and line for each one that must not land. It
- * relies on the compiler and on the values recorded during the tests, and rejects whatever neither can confirm. The built-in
- * agents use these rules to filter their proposals, and the judge applies them to any agent's change.
+ * relies on the compiler and on a "recording" of the values that each function received during the tests, and rejects whatever
+ * neither can confirm. The built-in agents use these rules to filter their proposals, and the judge applies them to any agent's
+ * change.
+ *
+ * In the recording, a function's `Slot` holds its number of `calls` and a `Shape` for each argument (`given`). A shape counts the
+ * values seen, in total (`n`) and by kind: `u` undefined, `s` string, `d` number, `b` boolean, and so on (see shapes.ts).
  */
 import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
@@ -12,6 +16,12 @@ import { readDeclaredTypes, type DeclaredTypes } from './declared-types.ts';
 
 type TypeScript = typeof classic;
 
+/**
+ * Why a change is rejected. `untrue`: the tests or the code contradict the type, or it cannot be verified. `any`: it is too
+ * general. `only-nullish`: it allows only null or undefined. `unlike-dts`: it differs from the package's `.d.ts` files.
+ * `needless`: the compiler already infers it. `no-evidence`: no recorded value supports it. `noise`: it is hard to read, or the
+ * change adds or suppresses errors.
+ */
 export type Rule = 'untrue' | 'any' | 'only-nullish' | 'unlike-dts' | 'needless' | 'no-evidence' | 'noise';
 
 export interface TypeViolation {
@@ -156,6 +166,12 @@ export function validateNewTypes(
   return { added, refused };
 }
 
+/**
+ * Returns the first rule that one annotation breaks, or null. A parameter's type must agree with the package's published
+ * declarations and admit the recorded values. Without a published declaration, the tests must also pass every kind of value that
+ * the type allows, and the function's own runtime checks must not contradict it. `sameCode` says that the change touched only
+ * comments and types.
+ */
 function validateAnnotation(
   compiler: Compiler,
   type: TypeAnnotation,
@@ -298,8 +314,8 @@ function isCaptured(
 const INSERTING_METHODS = new Set(['push', 'unshift', 'splice', 'fill', 'add', 'set', 'concat']);
 
 /**
- * Describes the first place that stores a value of unknown type in `symbol`, or passes the container to untyped code. Returns
- * null if there is none.
+ * Looks for a write to the variable `symbol` that could break its annotation: assigning or inserting a value of unknown type, or
+ * passing the variable, if it is an array, Map or Set, to an untyped parameter. Describes the first such write, or returns null.
  */
 function unknownWrite(
   ts: TypeScript,
@@ -462,8 +478,9 @@ function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): 
 }
 
 /**
- * Returns a runtime check in the body that the declared type would make redundant, or null. Such a check suggests that the
- * function accepts more than the tests pass.
+ * Looks for a runtime check of the parameter that would be pointless if the declared type were right, such as `x ?? 0` on a type
+ * that excludes null. Such a check suggests that the function accepts more than the tests pass. Returns the check's text, or
+ * null.
  */
 function findContradictingCheck(
   compiler: Compiler,

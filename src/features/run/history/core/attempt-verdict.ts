@@ -28,6 +28,7 @@ export function attemptVerdict({
   if (outcome === 'landed') return 'success';
   if (outcome === 'agent-failed') return 'failure';
   if (outcome !== 'refused') return null;
+  // A change that was empty only at landing, although the attempt changed files, had already been made by another task.
   const isExcused = ({ rule }: work.Violation): boolean =>
     rule === 'check-could-not-run' || (rule === 'empty-change' && filesTotal > 0);
   return violations.length > 0 && violations.every(isExcused) ? null : 'failure';

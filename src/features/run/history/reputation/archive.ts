@@ -1,7 +1,7 @@
 /**
- * Storage for what is learned from runs, such as reputations and skills. An "extract" is that data for one run. It is derived
- * from the run's records on every read, so a crash or a concurrent run cannot count anything twice. Before a run is deleted, its
- * extract is saved to a file.
+ * Stores the data that Skein learns from runs, such as the attempt history behind agents' reputations. An "extract" is that data
+ * for one run. While the run's store exists, the extract is computed from its records on every read, so a crash or a concurrent
+ * run cannot count anything twice. Before a run is deleted, its extract is saved to a file.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
@@ -16,7 +16,9 @@ import { viewFromRecords } from '../../projection.ts';
 import type { RunView } from '../../types.ts';
 
 const FORMAT = 1;
-/** How long extracts are kept. After a year, evidence has decayed to 0.02% of its weight. */
+/**
+ * How long saved extracts are kept. A reputation halves the weight of an attempt every 30 days, which leaves 0.02% after a year.
+ */
 export const RETENTION_MS: number = 365 * 86_400_000;
 const EXTRACT_FILE = /^(\d{1,15})-[1-9]\d{0,8}\.json$/;
 
@@ -27,8 +29,8 @@ export interface ReadResult<T> {
 }
 
 /**
- * Caches the last results of each extract function by store and version, because a service may start runs while hundreds of
- * others are stored.
+ * For each `extract` function, its last results, keyed by store path and `storeVersion`. Without this cache, a long-lived process
+ * would read hundreds of stored runs again whenever it starts a run.
  */
 const extracted = new WeakMap<object, ReadonlyMap<string, readonly unknown[]>>();
 

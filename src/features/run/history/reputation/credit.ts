@@ -1,7 +1,8 @@
 /**
- * Divides the credit for a run's landed work among its agents, by Shapley value. An item is something that a change closes
- * (fixes): a diagnostic, a finding or a test. Each item is shared evenly by the agents whose valid changes for a landed task
- * close it. The game theory is in `core/structures`.
+ * Divides the credit for a run's landed work among its agents, by Shapley value: each agent's average contribution over all
+ * coalitions (subsets) of the agents. An "item" is something that a change closes (fixes): a diagnostic, a finding or a test. An
+ * attempt lists its items in `vet.closed`, and `vet.more` counts those that did not fit in the list. Each item is shared evenly
+ * by the agents whose valid changes for a landed task close it. The algorithms are in `core/structures`.
  */
 import type { RunView } from '../../types.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -17,15 +18,21 @@ export interface Credit {
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
 }
 
-/** The outcomes of valid changes: vetted and not rejected, even if a competing agent's change landed instead. */
+/**
+ * The outcomes of valid changes, which were checked and not rejected. A change is valid even if a rival's change landed instead.
+ */
 const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
-/** The part of a task's value that a coalition of agents earns only to the extent that it also did the task's prerequisites. */
+/**
+ * The part of a task's value that depends on its prerequisites. A coalition of agents earns this part only in proportion to how
+ * much of the prerequisites it did too.
+ */
 const DEPENDENT_PART = 0.25;
 
 /** Returns the Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
 export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
   const items = [task, ...prerequisites].map(agentsByItem);
   const agents = [...new Set(items.flat(2))];
+  // One function per task, which gives the fraction of the task's items that a coalition closed. `isMember` has a flag per agent.
   const [own, ...needed] = items.map((closers): Worth => {
     const alike = Map.groupBy(
       closers.map((names) => names.map((name) => agents.indexOf(name))),
@@ -42,6 +49,7 @@ export function taskShares(task: work.TaskRecord, prerequisites: readonly work.T
   return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
 }
 
+/** Returns each agent's share of all items that the run's landed changes closed. */
 export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
   const agents = new Map<string, number>();
   const items = new Map<string, number>();

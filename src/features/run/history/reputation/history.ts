@@ -26,7 +26,7 @@ export interface AttemptHistory {
   readonly agent: string;
   readonly at: number;
   readonly verdict: 'success' | 'failure' | null;
-  /** Whether it is the agent's first such attempt at this task. */
+  /** Whether this is the agent's first attempt at this task, among the attempts that the history includes. */
   readonly isFirst: boolean;
   /** Other agents that had failed at this task before this attempt. */
   readonly after: readonly string[];
@@ -35,6 +35,7 @@ export interface AttemptHistory {
   readonly landing?: Landing;
 }
 
+/** Details of an attempt whose change landed. */
 export interface Landing {
   readonly commit: string;
   /** The values of the commit's `Skein-Run` and `Skein-Task` trailers. */
@@ -44,13 +45,14 @@ export interface Landing {
   readonly since: number;
   /** Each agent's Shapley share of the task. The shares sum to 1. */
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
-  /** Ids of the landed attempts of the tasks that it depends on. */
+  /** Ids of the landed attempts of the tasks that this task depends on. */
   readonly builtOn: readonly string[];
-  /** Ids of the landed attempts that it had to repair. Earlier releases did not record them. */
+  /** Ids of the landed attempts whose changes this attempt had to repair. Earlier releases did not record them. */
   readonly repaired?: readonly string[];
   /**
-   * A possible repair of changes from earlier runs. It rewrote `paths`, starting from the commit `base`. If earlier runs wrote
-   * all of these files, it repaired those changes and the attempts in `ids`.
+   * A possible repair that git must still confirm (repairs.ts). The attempt rewrote `paths`, which no earlier task of this run
+   * had changed. If changes of earlier runs last wrote all those files as of the commit `base`, the attempt repaired those
+   * changes, and also the attempts of this run in `ids`.
    */
   readonly suspected?: { readonly base: string; readonly paths: readonly string[]; readonly ids: readonly string[] };
 }
@@ -121,14 +123,16 @@ export function isRunHistory(value: unknown): value is RunHistory {
 }
 
 /**
- * Derives an attempt's id. It is stable in a fork, which copies these fields, and differs in a later run that reuses the number.
+ * Derives an attempt's id. A fork copies these fields, so it gets the same id. A later run that reuses the run number gets
+ * another.
  */
 export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: work.AttemptRecord): string {
   return sha256Hex(JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt])).slice(0, 20);
 }
 
 function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
-  // Earlier versions recorded no definition. Derive it for a shell agent, because unrelated commands can share a default name.
+  // `definition` is a hash of the agent's command or model, which earlier versions did not record. Derive it for a shell agent,
+  // because unrelated commands can share a default name.
   const definition = recorded.definition ?? (kind === 'shell' ? definitionHash({ spec: argv.at(-1)!, args: [] }) : undefined);
   return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
 }
@@ -156,9 +160,12 @@ function describeLanding(
 }
 
 /**
- * Finds the earlier changes that this task had to repair. That is the case if it failed only its own new checks, and then landed
- * with the same edits plus rewritten lines in the files of those changes. A task that breaks an existing test and then adapts it
- * blames no other change.
+ * Finds the earlier changes that this task had to repair. For example, task B's new test fails because of a bug that task A
+ * landed, and B then lands with a fix in A's file.
+ *
+ * The signs are that the last rejected attempt failed only the task's own checks or new tests, and that the landed attempt has
+ * the same edits plus rewritten lines in further files. The changes that last touched those files are blamed. A task that breaks
+ * an existing test and then adapts it blames no other change.
  */
 function repairedBy(
   { attempts }: work.TaskRecord,
@@ -180,7 +187,8 @@ function repairedBy(
     .filter((each) => endTime(each) <= (rejected.endedAt ?? 0))
     .toSorted((a, b) => endTime(b) - endTime(a));
   const extraFiles = landed.files.filter(({ path }) => !touches(rejected, path));
-  // If a further file only gained lines, that addition could be what made the checks pass.
+  // Blame nobody if one of the further files only gained lines, since new code rather than a repair may have made the checks
+  // pass.
   if (extraFiles.some(({ removed }) => removed === 0)) return {};
   const causingIds = extraFiles.map(({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id);
   const ids = [...new Set(causingIds.filter((id) => id !== undefined))];

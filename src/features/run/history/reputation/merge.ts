@@ -6,7 +6,9 @@ import { RETENTION_MS } from './archive.ts';
 import type { AttemptHistory, RecordedAgent, RunHistory } from './history.ts';
 import type { LandedChange } from './reverts.ts';
 
-/** An attempt whose agent fields are identities (see `agentIdentity`). `name` is the agent's plain name. */
+/**
+ * An attempt in which `agent`, `after` and the landing's shares name agents by `agentIdentity`. `name` is the agent's plain name.
+ */
 export interface MergedAttempt extends AttemptHistory {
   readonly run: string;
   readonly name: string;
@@ -30,7 +32,8 @@ export function mergeHistories(
   runs: readonly RunHistory[],
   { present, resets, now }: MergeOptions,
 ): { readonly attempts: readonly MergedAttempt[]; readonly changes: readonly LandedChange[] } {
-  // Earlier versions recorded no definition, so their attempts are assigned to the first definition known for the name.
+  // An agent's `definition` is a hash of its command or model. Earlier versions recorded none, so their attempts are assigned to
+  // the first definition known for the name.
   const firstDefined = new Map<string, RecordedAgent>();
   for (const agent of [...runs.flatMap(({ agents }) => agents), ...present])
     if (agent.definition !== undefined && !firstDefined.has(agent.name)) firstDefined.set(agent.name, agent);

@@ -8,8 +8,9 @@ import type { AttemptHistory } from './history.ts';
 import { ChangeHistory, type LandedChange } from './reverts.ts';
 
 /**
- * Returns the attempts, with each `suspected` repair that git confirms recorded as `repaired`. Throws `ActivityError` if git
- * cannot run.
+ * Returns the attempts with their confirmed repairs. A landing's `suspected` field lists files that the task rewrote. If the last
+ * commit to each file is one of the landed `changes`, the ids of those changes are added as `repaired`. Throws `ActivityError` if
+ * git cannot run.
  */
 export async function withRepairs<A extends AttemptHistory>(
   io: GitIo,
@@ -32,7 +33,8 @@ export async function withRepairs<A extends AttemptHistory>(
     ]);
     const [, commit, authored = '', message = ''] = /^(\w+) (\d+) (.*)$/s.exec(out) ?? [];
     const [only, another] = commit === undefined ? [] : await history.add({ commit, authored, message });
-    // A squash of several changes does not show which of them wrote the file, so require exactly one.
+    // `history.add` returns pairs of a change's id and whether the commit applies it (true) or reverts it. Require exactly one
+    // applied change, because a squash of several does not show which of them wrote the file.
     return only?.[1] === true && another === undefined ? only[0] : null;
   };
   const resolved = [...attempts];

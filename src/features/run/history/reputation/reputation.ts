@@ -34,6 +34,10 @@ interface Reset {
   readonly at: number;
 }
 
+/**
+ * Everything that reputations are computed from. `reverts` is keyed by attempt id, and `resets` holds the time of each agent's
+ * last reset.
+ */
 interface Evidence {
   readonly runs: readonly RunHistory[];
   readonly attempts: readonly MergedAttempt[];
@@ -43,7 +47,8 @@ interface Evidence {
 }
 
 /**
- * Lists every agent that has a history or is in `configured`. A configured agent is shown with its current card and definition.
+ * Lists every agent that has a history or is in `configured`. A configured agent is shown with its current card (declared
+ * capabilities and description), and only the attempts made with its current command or model count.
  */
 export async function listAgents(site: ReputationSite, configured: readonly AgentChoice[]): Promise<Outcome<AgentList>> {
   const present: RecordedAgent[] = [];
@@ -84,8 +89,8 @@ export async function withReputations(site: ReputationSite, agents: readonly wor
 }
 
 /**
- * Returns the standings for a session that is about to start. `own` is the run being resumed. Its attempts are excluded, because
- * the run counts them itself.
+ * Returns the standings for a session that is about to start. `own` is the run being resumed, if any. Its attempts are left out,
+ * because the run's routing already reads them from its own records.
  */
 export async function loadStandings(
   site: ReputationSite,
@@ -129,6 +134,10 @@ export async function resetAgent(site: ReputationSite, name: string): Promise<Ou
   return { ok: true, value: { attempts: attempts.filter((attempt) => attempt.name === name).length } };
 }
 
+/**
+ * Reads the histories of stored and deleted runs, and asks git which landed changes were later reverted or repaired. `present`
+ * lists the agents as they are defined now.
+ */
 async function readEvidence(site: ReputationSite, present: readonly RecordedAgent[]): Promise<Evidence> {
   const { io, repository, hasGit, places } = site;
   const stored = await extractFromStores(places, validatedHistory);

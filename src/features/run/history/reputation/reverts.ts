@@ -61,6 +61,7 @@ export async function findReverts(
   return reverts;
 }
 
+/** Tracks which landed changes each commit applies or reverts. Reverting a revert applies the change again. */
 export class ChangeHistory {
   readonly #byKey: ReadonlyMap<string, readonly LandedChange[]>;
   readonly #byCommit = new Map<string, Effects>();
@@ -88,7 +89,9 @@ export class ChangeHistory {
   }
 
   /**
-   * Finds the change with these trailers. Run numbers and task ids can repeat, so the author date or the subject must match too.
+   * Finds the landed change that a commit carries. `key` is the run number and task id from the commit's trailers. Both can
+   * repeat, so the commit must also have been authored during the attempt (from `since` to `at`), or contain the change's
+   * subject.
    */
   #original(key: string, { authored, message }: LoggedCommit): LandedChange | undefined {
     const at = Number(authored) * 1000;
@@ -110,7 +113,8 @@ export class ChangeHistory {
     const [, subject = ''] = REVERT_SUBJECT.exec(commitSubject(commit)) ?? [];
     const effects = this.#bySubject.get(subject);
     if (effects === undefined) return new Map();
-    // If the named commit is in the history, it is an unrelated commit with the same subject.
+    // If the commit that the message names is an ancestor, its id is not outdated. The revert then concerns an unrelated commit
+    // that merely has the same subject.
     const target = named[0]?.[1];
     const isOther = target !== undefined && (await this.#git(['merge-base', '--is-ancestor', target, commit.commit])).code === 0;
     return isOther ? new Map() : effects;

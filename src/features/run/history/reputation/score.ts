@@ -1,7 +1,8 @@
 /**
- * Computes agents' reputations as a pure function of their history and the current time. The score is mostly SHARP credit: a
- * weighted sum of the accuracy of an agent's first attempts, its Shapley contribution and its cost efficiency. Peer ratings
- * (EigenTrust) have a small weight, because agents can collude and checks cannot.
+ * Computes agents' reputations as a pure function of their history and the current time. The score is a weighted sum of four
+ * parts. Three of them form what is called SHARP credit: the accuracy of an agent's first attempts, its contribution (Shapley
+ * shares of landed tasks) and its cost efficiency. The fourth is trust, computed with EigenTrust from the ratings that agents
+ * implicitly give each other. It has a small weight, because agents can collude and checks cannot.
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { eigenTrust } from '../../../memory/trust/eigen-trust.ts';
@@ -26,6 +27,7 @@ interface Tally {
 interface Sums extends Tally {
   readonly capabilities: Map<string, Tally>;
   tasks: number;
+  /** The sum of the agent's Shapley shares of landed tasks. `tasks` is the number of tasks that it attempted. */
   shares: number;
   /** Totals over the attempts whose cost is known. */
   readonly priced: { cost: number; attempts: number; landed: number };
@@ -38,8 +40,8 @@ interface Sums extends Tally {
 }
 
 /**
- * Returns the reputation of each agent. `attempts` must contain each attempt once, and agents are distinguished by its `agent`
- * strings.
+ * Returns the reputation of each agent, keyed by the attempts' `agent` field. `attempts` must contain each attempt once.
+ * `reverts` is keyed by attempt id.
  */
 export function reputations(
   attempts: readonly AttemptHistory[],
@@ -79,6 +81,11 @@ export function toStanding(reputation: AgentReputation): work.AgentStanding {
   };
 }
 
+/**
+ * Adds up the attempts by agent, weighted by age. Only an agent's first attempt at a task counts as a success or failure, but any
+ * change that was later reverted or repaired counts as a failure. `after` lists the agents that had already failed the task, and
+ * `landing.builtOn` the landed attempts of the task's prerequisites.
+ */
 function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
   const sums = new Map<string, Sums>();
   const sumsFor = (agent: string): Sums => sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
@@ -109,7 +116,8 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     }
     if (!isStillLanded) continue;
     agentSums.counts.landed += 1;
-    // The share of a faulty prerequisite goes to the agent that landed the task in spite of it.
+    // If a prerequisite was reverted or repaired, its author's share goes to the agent that landed this task in spite of the
+    // fault.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
     for (const { agent: other, share } of landing.shares) sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
     const rate = (other: string, by: number): void =>
@@ -139,9 +147,9 @@ function count(agentSums: Sums, { capabilities }: AttemptHistory, field: keyof T
 }
 
 /**
- * Computes each agent's trust with EigenTrust. The checks are the only pre-trusted peer: they rate every agent by its accuracy,
- * and every agent rates them in return. The result is relative to the trust without ratings between agents, so that accuracy is
- * not counted twice.
+ * Computes each agent's trust with EigenTrust. The repository's checks act as one extra peer, the only pre-trusted one: that peer
+ * rates every agent by its accuracy, and every agent rates it in return. Trust is solved with and without the ratings between
+ * agents, and the result compares the two, so that accuracy is not counted twice. 0.5 means that the ratings make no difference.
  */
 function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   const agents = [...sums.keys()];

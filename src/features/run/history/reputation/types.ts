@@ -1,4 +1,4 @@
-/** Agents and their reputations, as `Fleet.agents` returns them. */
+/** Agents and their reputations, as `Runs.agents` returns them. */
 
 /** An agent's record in this repository. A figure marked "decayed" halves every 30 days. */
 export interface AgentReputation {
@@ -39,7 +39,7 @@ export interface AgentReputation {
   readonly takenOver: number;
 }
 
-/** An agent's card and reputation. */
+/** An agent's card (its declared description and capabilities) and its reputation. */
 export interface AgentProfile {
   /** The name by which runs refer to it. */
   readonly name: string;
@@ -59,7 +59,7 @@ export interface AgentProfile {
   readonly resetAt: number | null;
 }
 
-/** The result of `Fleet.agents`. */
+/** The result of `Runs.agents`. */
 export interface AgentList {
   /** The highest score first. */
   readonly agents: readonly AgentProfile[];

@@ -1,6 +1,6 @@
 /**
- * Classifies the failures of a rejected attempt by kind, which is the message without the paths, names and numbers that differ
- * between tasks. A kind that recurs becomes a proposed skill.
+ * Classifies the failures of a rejected attempt by kind. The kind is the failure's message without the paths, names and numbers
+ * that differ between tasks. When a kind recurs, Skein proposes a skill (an instruction file for agents) on how to avoid it.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../../core/record-size.ts';
@@ -23,6 +23,10 @@ const WRAPPER_LINE =
   /^(?:\s*$|> |\$ |npm (?:ERR!|error|warn)|\s*ELIFECYCLE|error Command failed|make(?:\[\d+\])?: |\s+at |\[.*\]$)/;
 const ERROR_LINE = /(?:error|exception)\b(?!\()|\bfail|\bnot ok\b|\bpanic|\bmissing\b|\bmust\b|\bcannot\b/i;
 
+/**
+ * Returns the distinct kinds of failure of an attempt. It uses the messages of the violated rules if any is specific, and
+ * otherwise reads the cause from the checks' output, which the attempt's `failure` text quotes.
+ */
 export function classifyFailures({ outcome, violations, failure }: work.AttemptRecord): readonly Failure[] {
   if (outcome !== 'refused' || violations.some(({ rule }) => rule === 'secret')) return [];
   const relevant = violations.filter(({ rule }) => !IGNORED.has(rule));

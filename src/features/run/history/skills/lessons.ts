@@ -1,6 +1,7 @@
 /**
- * Collects lessons from a repository's runs. A lesson is a failure of a task together with the diff that fixed it, and recurring
- * ones become proposed skills.
+ * Collects lessons from a repository's runs. A lesson is a failure of a task together with the diff that fixed it. Failures have
+ * the same `kind` if their messages differ only in names, paths and numbers. When a kind recurs, its lessons become the examples
+ * of a proposed skill (an instruction file for agents).
  */
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -29,12 +30,13 @@ export interface Lesson {
   readonly run: string;
   readonly at: number;
   /**
-   * The fix, or null if the task has not landed. It refers to commits while the run exists, and is stored as a diff when the run
-   * is deleted.
+   * The fix, or null if the task has not landed. While the run exists, this names the rejected change (`from`) and the landed one
+   * (`to`). When the run is deleted, the diff between them is stored instead.
    */
   readonly fix: { readonly from: Change; readonly to: Change } | { readonly diff: string } | null;
 }
 
+/** The commit of an attempt's change, and the commit that it started from. */
 interface Change {
   readonly base: string;
   readonly change: string;
@@ -47,6 +49,7 @@ const FILES_MAX = 200;
 /** The most examples for one kind of failure. */
 export const EXAMPLES_MAX = 2;
 
+/** Returns the lessons of existing and deleted runs, one per task and kind, preferring a lesson that has a fix. */
 export async function readLessons({ places }: LessonSite): Promise<ReadResult<Lesson>> {
   const stored = await extractFromStores(places, extractLessons);
   const kept = await readExtracts(lessonDirectory(places), isExtract);

@@ -43,6 +43,7 @@ export interface PlanRow {
   readonly start: number;
   /** When the agent finishes. The checks begin as soon as a check slot is free. */
   readonly finish: number;
+  /** When the task's checks have finished. */
   readonly landed: number;
   readonly estimate: number;
   readonly source: 'given' | 'measured' | 'default';
@@ -54,6 +55,7 @@ export interface Plan {
   readonly order: readonly string[];
   /** One row per task, sorted like `order`. */
   readonly rows: readonly PlanRow[];
+  /** The planned duration of the whole run, in milliseconds. */
   readonly makespan: number;
   /** The duration if one agent did all tasks in sequence, each followed by its checks. */
   readonly sequential: number;
@@ -64,6 +66,7 @@ export interface Plan {
   readonly gateLength: number;
   /** `sequential / makespan`. It is for display only, and is not part of the hash. */
   readonly speedup: number;
+  /** Whether running agents in parallel is worthwhile. */
   readonly swarm: boolean;
   /** One sentence that says whether to run agents in parallel, and why. */
   readonly verdict: string;
@@ -128,6 +131,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const built = buildDag(2 * tasks.length, from, to);
   if (!built.ok) return { ok: false, problems: ['the tasks have a circular dependency'] };
   const slots = agentSlots + gateSlots;
+  // The duration of each node on each slot, one row per node. `Infinity` keeps a node off the wrong kind of slot.
   const cost = new Float64Array(2 * tasks.length * slots).fill(Infinity);
   for (let i = 0; i < tasks.length; i++) {
     cost.fill(estimates[i]!.ms, 2 * i * slots, 2 * i * slots + agentSlots);
@@ -219,6 +223,10 @@ function measuredDuration(table: Readonly<Record<string, number>> | undefined, n
   return ms >= 0 && ms <= DURATION_MAX ? ms : null;
 }
 
+/**
+ * Returns the cost if every task uses all its attempts, plus one by the senior agent, which takes over failed tasks, if there is
+ * one.
+ */
 function worstCaseCost(
   tasks: readonly work.TaskSpec[],
   agents: ReadonlyMap<string, work.AgentSpec>,

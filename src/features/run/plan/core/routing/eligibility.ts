@@ -1,6 +1,7 @@
 /**
- * Determines which agents of a run may work on a task, from the capabilities that their cards declare. The optional senior agent
- * is the one that a task is escalated to after the others have failed. An agent with `only` works for just that goal.
+ * Determines which agents of a run may work on a task, from the capabilities that each agent declares in its `card`. The optional
+ * senior agent is the one that a task is escalated to after the others have failed. It is `reserved` if it was added to the run
+ * only for that purpose. An agent whose `only` field names a goal works just on that goal's tasks.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
 
@@ -33,8 +34,8 @@ export function regularAgents({ agents, routing }: Pool): readonly work.AgentSpe
 }
 
 /**
- * Returns the senior agent if it may make one extra attempt after the task has used all of its own. A task that names its agent
- * is never escalated.
+ * Returns the senior agent if it may make one extra attempt after the task has used up its regular attempts. A task that names
+ * its agent or has rivals is never escalated.
  */
 export function seniorFor({ agents, routing }: Pool, task: work.TaskSpec): work.AgentSpec | undefined {
   if (task.agent !== null || task.rivals.length > 0) return undefined;

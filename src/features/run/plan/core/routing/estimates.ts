@@ -1,7 +1,7 @@
 /**
  * Estimates how likely an agent is to land a task on its first attempt, and what an attempt costs. The inputs are the agent's
- * `standing` (its reputation from earlier runs) and the records of this run. A "verdict" is an attempt that counts as a success
- * or failure, and a task's "kind" is a capability that it requires.
+ * `standing` (its reputation from earlier runs, with counts in thousandths) and the records of this run. In this file a "verdict"
+ * is not a check result but an attempt that counts as a success or failure. A task's "kind" is a capability that it requires.
  *
  * The success rate is the mean of a Beta posterior. Its bounds widen slowly with the total number of verdicts, as in UCB1 (Auer,
  * Cesa-Bianchi and Fischer, 2002), so an agent that started badly is tried again without any randomness.
@@ -9,9 +9,15 @@
 import { work } from '../../../../../core/contracts/index.ts';
 import { attemptVerdict } from '../../../history/core/attempt-verdict.ts';
 
-/** The weight of the prior, in verdicts. The verdicts on other kinds of task together count at most as much. */
+/**
+ * The prior success rate counts as this many verdicts. An agent's verdicts on other kinds of task also count as at most this
+ * many.
+ */
 const PRIOR_WEIGHT = 2;
-/** The prior success rate of the cheapest agent. The bonus below is added to it for the most expensive agent. */
+/**
+ * The prior success rate of the cheapest agent. Dearer agents get a share of `PRIOR_PRICE_BONUS` on top, and the most expensive
+ * gets all of it.
+ */
 const PRIOR_RATE = 0.5;
 const PRIOR_PRICE_BONUS = 0.3;
 /**
@@ -83,6 +89,7 @@ const NONE: Tally = { successes: 0, failures: 0 };
 export class Estimates {
   readonly #experience = new Map<string, Experience>();
   readonly #outdated = new Set<string>();
+  /** How many standard deviations the bounds lie from the success rate. */
   readonly #deviations: number;
 
   constructor(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskRecord>, strategy?: work.RoutingStrategy) {
@@ -127,7 +134,8 @@ export class Estimates {
     const [earlier, experience] = [earlierExperience(agent), this.#experience.get(agent.name)!];
     const { recent } = experience;
     if (!differs(earlier.all, recent)) return;
-    // Do so only if another agent has a similar price. Otherwise a false alarm would move work to a more expensive agent.
+    // Forget them only if another agent has a similar or unknown price. Otherwise a false alarm would move work to a more
+    // expensive agent.
     const own = this.#estimateCost(agent).cost;
     const costs = agents.filter((other) => other !== agent).map((other) => this.#estimateCost(other).cost);
     if (!costs.some((cost) => cost === null || own === null || Math.max(cost, own) <= Math.min(cost, own) * SAME_PRICE)) return;

@@ -1,13 +1,17 @@
 /**
- * Ranks agents for a task by their estimated success rate and cost. Agents that the evidence cannot tell apart take turns. A
- * "verdict" is an attempt that counts as a success or failure, and "stealing" is taking a task whose preferred agent cannot
- * start.
+ * Ranks agents for a task by their estimated success rate and cost. Agents that the evidence cannot tell apart take turns. An
+ * `Estimate` gives an agent's success `rate` with its pessimistic (`lower`) and optimistic (`upper`) bounds, its `cost` per
+ * attempt and its reputation `score`. Here a "verdict" is an attempt that counts as a success or failure, and "stealing" is
+ * taking a task whose preferred agent cannot start.
  */
 import { type Estimate, SAME_PRICE, verdictCount } from './estimates.ts';
 
 /** No agent is ruled out on fewer verdicts than this. */
 const VERDICTS_MIN = 3;
-/** Using an idle agent delays nothing, so it may steal tasks until it has this many verdicts, however poor they are. */
+/**
+ * An idle agent may steal tasks until it has this many verdicts, however poor they are, because using an idle agent delays
+ * nothing.
+ */
 const STEALING_VERDICTS_MIN = 8;
 /** The optimistic success rate that an agent needs to stay viable. */
 const VIABLE_RATE_MIN = 0.5;
@@ -16,11 +20,14 @@ const SAME_RATE = 0.1;
 /** Reputation scores that differ by less than this count as equal. Scores are in thousandths. */
 const SAME_SCORE = 50;
 /**
- * The verdicts that an agent needs before a better score can displace it. Verdicts decay, so a displaced agent eventually falls
- * below this number and gets turns again.
+ * An agent needs this many verdicts before it can lose its turns to an agent with a better score. Verdicts decay with age, so an
+ * agent that gets no turns eventually falls below this number and is tried again.
  */
 const SCORE_VERDICTS_MIN = 8;
-/** The verdicts that both agents need in this run before their scores are compared, because an agent may have changed since. */
+/**
+ * Two agents' scores are compared only once both have this many verdicts in this run. The scores come from earlier runs, and an
+ * agent may have changed since.
+ */
 const CONFIRMING_VERDICTS_MIN = 4;
 
 export interface Ranking {
@@ -44,8 +51,9 @@ export function stealingCandidates(estimates: readonly Estimate[], order: readon
 }
 
 /**
- * Returns a more expensive agent whose takeover has a lower expected total cost than a repair by `author`, or undefined. The
- * expected cost includes a further attempt by the best agent if this one fails.
+ * After a failed attempt by `author`, either `author` repairs its change or another agent takes the task over. Returns a more
+ * expensive agent whose takeover is expected to cost less in total than the repair, or undefined. Both expected costs include the
+ * chance of failing again and then paying for an attempt by the most successful agent.
  */
 export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate[]): Estimate | undefined {
   const fallback = rankBySuccess(estimates, 0).order[0]!.cost;
@@ -57,8 +65,8 @@ export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate
 }
 
 /**
- * Ranks by optimistic cost per landed task (cost / success rate). An unknown cost counts as equal to that of the leader. `turn`
- * rotates the order among equals.
+ * Ranks by optimistic cost per landed task (cost / success rate). An unknown cost counts as equal to that of the first-ranked
+ * agent. `turn` rotates the order among equals.
  */
 export function rankByCost(estimates: readonly Estimate[], turn: number): Ranking {
   const perLanded = ({ costLower, upper }: Estimate): number => (costLower ?? Number.MAX_SAFE_INTEGER) / upper;
@@ -68,7 +76,7 @@ export function rankByCost(estimates: readonly Estimate[], turn: number): Rankin
   return buildRanking(equals, sorted, turn);
 }
 
-/** Ranks by expected success rate, without exploration. */
+/** Ranks by expected success rate. It uses no optimistic bound, so an agent gains nothing from being little tried. */
 export function rankBySuccess(estimates: readonly Estimate[], turn: number): Ranking {
   const sorted = estimates.toSorted((a, b) => b.rate - a.rate);
   const best = sorted[0]!;

@@ -1,8 +1,10 @@
 /**
- * Chooses the agent for a task's next attempt, and records why. It also lists the agents that may steal the task if that agent
- * cannot start now. The same records always give the same choice.
+ * Chooses the agent for a task's next attempt, and records why. It also lists the agents that may "steal" the task, which means
+ * to take it if the chosen agent cannot start now. The same records always give the same choice.
  *
- * A route's `tier` is 1 for a first attempt, 2 for a repair that starts from the failed attempt `again`, and 3 for a fresh start.
+ * A route is an agent with a starting point. Its `tier` is 1 for a first attempt, 2 for a repair that starts from the diff of the
+ * failed attempt in `again`, and 3 for a fresh start after failures. An "escalation" hands a failed task to the agent most likely
+ * to land it. The optional senior agent gets one last attempt when a task has used up all others (`task.escalated`).
  */
 import type { work } from '../../../../../core/contracts/index.ts';
 import { attemptVerdict } from '../../../history/core/attempt-verdict.ts';
@@ -52,6 +54,7 @@ export function chooseRoutes(
     const again = isRejectedByPerson(next.again) || next.again?.outcome === 'interrupted' ? next.again : null;
     return [{ agent: next.agent, tier: again === null ? 3 : 2, again, why: { rule: 'senior', detail } }];
   }
+  // Leave out the agents that work only for one goal.
   const generalAgents = agents.filter((agent) => agent.only === null);
   if (generalAgents.length === 1) {
     const { capabilities = [] } = task.spec;
@@ -85,6 +88,11 @@ export function stolenFrom(route: Route, preferred: string, obstacle: string): R
 
 const REPAIR_DETAIL = 'continues from its rejected diff and the error';
 
+/**
+ * Picks the agent from the estimates. `author` is the agent whose rejected or interrupted attempt could be continued. Without
+ * one, the best-ranked agent starts, or a task that keeps failing is escalated. With one, the author continues, unless a takeover
+ * is expected to cost less, or a stronger agent exists and either this is the last attempt or the author rarely succeeds.
+ */
 function choose(
   { routing, limits }: Run,
   task: work.TaskRecord,
@@ -98,7 +106,7 @@ function choose(
   const author = all.find(({ agent }) => agent === (last?.resumable === true ? last : again)?.agent);
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
   const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
-    // The last attempt waits for its agent instead of going to one that is weaker or has failed the task more often.
+    // On a task's last attempt, only an agent that is as strong as `first` and has not failed the task more often may steal it.
     const isAsGood = (one: Estimate): boolean =>
       !isStronger(first, one) && agentFailureCount(task, one) <= agentFailureCount(task, first);
     return {
@@ -140,7 +148,10 @@ function firstReason({ order, inTurn, byScore }: Ranking, isCritical: boolean): 
     : { rule: 'cost', detail: 'lowest expected cost per landed task among the agents that usually succeed' };
 }
 
-/** Returns the best of the agents that have failed the task least often, unless another agent is stronger. */
+/**
+ * Picks the agent for an escalation: the most successful of those that have failed this task least often, unless another agent is
+ * stronger.
+ */
 function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   // Break ties in favour of the agent listed after the one that failed last.
   const after = all.findIndex(({ agent }) => agent === task.attempts.at(-1)?.agent) + 1;
@@ -149,8 +160,8 @@ function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   const leastFailed = viable.filter((one) => agentFailureCount(task, one) === least);
   const fresh = rankBySuccess(leastFailed, 0).order[0]!;
   const best = rankBySuccess(viable, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
-  // Expensive agents often get only escalations. Use the optimistic bound, so that one early failure does not exclude them for
-  // good.
+  // Expensive agents often get only escalations. Compare the optimistic bound of their success at takeovers, so that one early
+  // failure does not exclude them for good.
   const promising = leastFailed.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
   return promising.length === 0 ? best : rankBySuccess(promising, 0).order[0]!;
 }
