@@ -43,7 +43,8 @@ export interface Rehearsal {
   readonly runs: number;
   readonly model: RehearsalModel;
   /**
-   * The total duration of the checks for one landing, how many of them were measured by an earlier run, and how many there are.
+   * The checks of one landing: their total duration (`ms`), their number (`checks`), and how many of them an earlier run
+   * `measured`.
    */
   readonly gate: { readonly ms: number; readonly measured: number; readonly checks: number };
   readonly tasks: number;
@@ -51,7 +52,7 @@ export interface Rehearsal {
   /** The duration of the run without a time limit. */
   readonly makespanMs: Spread;
   readonly attempts: Spread;
-  /** The number of tasks that would land. The others would be given up. */
+  /** The number of tasks that would land. The others would fail all their attempts. */
   readonly wouldLand: AtLeast;
   /** The number of tasks that would land within the time limit. */
   readonly wouldLandInTime: AtLeast;
@@ -66,7 +67,8 @@ export interface Rehearsal {
 export type RehearsalResult = { readonly ok: true; readonly rehearsal: Rehearsal } | { readonly ok: false; readonly why: string };
 
 const TASKS_MAX = 100; // more tasks would take too long to simulate interactively
-const CPU_BUDGET_MS = 300; // CPU time for the runs with the requested agent count; the other counts together get the same again
+// CPU time for the simulations with the requested number of agents; all other agent counts together get as much again.
+const CPU_BUDGET_MS = 300;
 const RUNS_MAX = 25;
 const RUNS_MIN = 3;
 /** More agents pay off only if they cut the duration to this fraction. */
@@ -181,6 +183,7 @@ const SIMULATED_AGENT: work.AgentSpec = {
   only: null,
 };
 
+/** Simulates the run once with one generic agent, without goals and without time or cost limits. */
 function simulateOnce(
   prepared: Prepared,
   limits: work.Limits,
@@ -210,7 +213,7 @@ function simulateOnce(
     sandbox: 'none',
     limits: { ...limits, wallTime: TIME_MAX, costMax: null },
   };
-  // `crashAtStep: 0` disables all fault injection.
+  // `crashAtStep: 0` disables all fault injection. `storm` is the length of the phase in which faults would be injected.
   simulate(
     { seed, crashAtStep: 0, storm: TIME_MAX },
     (simulation) => (scenario = new RehearsalScenario(simulation, spec, gateMs, model)),
@@ -235,7 +238,9 @@ class RehearsalScenario implements Scenario {
   readonly #host: SimHost;
   /** Maps each simulated commit to the attempts whose changes it contains. */
   readonly #trees = new Map<string, readonly string[]>();
+  /** The attempts whose change will fail the checks, as `<task>/<fence>`. `fence` is the attempt's number. */
   readonly #flawed = new Set<string>();
+  /** The time of each landing. */
   readonly #landed: Millis[] = [];
   /** The time at which each check slot becomes free. */
   readonly #gates: Millis[];
@@ -282,7 +287,10 @@ class RehearsalScenario implements Scenario {
     return { endedAt, attempts: this.#attempts, landed: this.#landed };
   }
 
-  /** Creates the actor. Its host never restarts, so records are not stored, and only the run record is captured. */
+  /**
+   * Creates the actor with a replaced `put`. The simulated host never restarts, so records need not be stored. Only the run's own
+   * record is captured, to tell when the run has ended.
+   */
   #actor(): Actor {
     const actor: Actor = new WorkActor();
     const handle = actor.handle.bind(actor);

@@ -1,6 +1,8 @@
 /**
- * Parses the attributes of a task, written in parentheses: `fix the parser (claims: src/parser/**, checks: npm test)`. It tells
- * them from prose and from function signatures, and reports text that looks like an attribute but is not read as one.
+ * Parses the attributes of a task, written in parentheses: `fix the parser (claims: src/parser/**, checks: npm test)`. It
+ * distinguishes them from prose and from function signatures, and reports text that looks like an attribute but is not read as
+ * one. `resembles` tests whether a word is a likely typo of a known key. In `Diagnostics`, a problem rejects the task list and a
+ * note only informs the user.
  */
 import { type Attribute, ATTRIBUTES, clip, type Diagnostics, type Fields } from './draft.ts';
 import { resembles, suggestion } from './spelling.ts';
@@ -10,11 +12,14 @@ const LIST_KEYS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'al
  * Attributes that restrict what may land or which agent works on the task. A mistyped one must be reported, not read as prose.
  */
 const RESTRICTING_KEYS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs', 'capabilities'];
+/** Matches a type name, as in the signature `parse(id: string)`. */
 const TYPE =
   /^(?:string|number|boolean|bigint|object|any|unknown|int|integer|str|bool|float|list|dict|&?[A-Z][a-z]{2,}[A-Za-z]*)(?:<.*>|\[.*\])?(?: ?\| ?\w+)*$/;
 const PRIMITIVE = /^(?:string|number|boolean|bigint|int|str|bool)$/;
+/** Matches the start of a common shell command. */
 const COMMAND =
   /^(?:\.{0,2}\/|(?:npm|npx|pnpm|yarn|bun|deno|node|tsc|eslint|make|just|go|cargo|pytest|python3?|ruff|mypy|tox|mvn|gradle|dotnet|sh|bash|true|false)(?:\s|$))/;
+/** Matches other spellings of `needs:`, such as `depends on`. */
 const DEPENDS = /^\s*(?:(?:depends(?:[ _-]on)?|blocked[ _-]by|after)\s*:|depends on\s|blocked by\s)/i;
 
 /** Moves the attributes of a line into `fields` and returns the rest of it. */
@@ -150,8 +155,9 @@ function attributeKey(part: string): string | null {
 const attributeValue = (part: string): string => part.slice(part.search(/[:：]/) + 1);
 
 /**
- * Whether a parenthesized group consists of attributes. A typo such as `(need: a)` counts, so that it gives an error instead of
- * being read as prose. `isLast`: the group ends the line. `isAttached`: it directly follows a word, as in a function signature.
+ * Whether a parenthesized group consists of attributes rather than prose or a function signature. A typo such as `(need: a)`
+ * counts as an attribute, so that it gives an error. `isLast` means that the group ends the line, and `isAttached` that it
+ * directly follows a word, as in `parse(id: string)`.
  */
 function areAttributes(parts: readonly string[], isLast: boolean, isAttached: boolean, line: number, out: Diagnostics): boolean {
   const keys = parts.map(attributeKey);
@@ -160,6 +166,8 @@ function areAttributes(parts: readonly string[], isLast: boolean, isAttached: bo
   const values = parts.map((part) => attributeValue(part).trim());
   const hasRestrictingKey = keys.some((key) => RESTRICTING_KEYS.includes(key ?? '') || resembles(key ?? '', RESTRICTING_KEYS));
   if (isAttached && values.every((value) => TYPE.test(value))) return false;
+  // A group with a restricting key is prose only if it is in mid-line and does not start with a key. Any other group is prose if
+  // it is attached to a word, is in mid-line and has a part without a known key, or has only type names as values.
   const isProse = hasRestrictingKey
     ? !isLast && !isAttribute(first) && !resembles(first, RESTRICTING_KEYS)
     : isAttached || (!isLast && !keys.every(isAttribute)) || values.every((value) => PRIMITIVE.test(value));
@@ -167,6 +175,7 @@ function areAttributes(parts: readonly string[], isLast: boolean, isAttached: bo
   return !isProse;
 }
 
+/** Stores the comma-separated parts in `fields`. A part without a key is a further value of the previous key. */
 function readParts(parts: readonly string[], fields: Fields, line: number, diagnostics: Diagnostics): void {
   const found = new Map<Attribute, string[]>();
   let key: string | null = null;

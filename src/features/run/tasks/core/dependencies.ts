@@ -1,6 +1,7 @@
 /**
- * Resolves the dependencies of the open tasks in a task list, from `needs`, an issue tracker's links, parents and sub-tasks, and
- * the order of the list. A draft is a task as it was read from the list.
+ * Resolves the dependencies of the open tasks in a task list. They come from `needs`, from links in prose or an issue tracker
+ * (`dependsOn`, `blocks`), from parents and sub-tasks, and from the order of the list (`after`). A draft is a task as it was read
+ * from the list.
  */
 import { buildDependencyDag } from '../../../../core/structures/index.ts';
 import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
@@ -22,11 +23,14 @@ export function resolveNeeds(
   const { stated, external, waiting } = statedNeeds(drafts, ids, new Set(outside), diagnostics);
   const children = new Map<Draft, Draft[]>();
   for (const draft of drafts) if (draft.parent !== null) append(children, draft.parent, draft);
+  // A group is a parent without work of its own. It does not become a task.
   const isGroup = (draft: Draft): boolean => children.has(draft) && !draft.hasOwnWork;
+  // Returns the tasks that a dependency on `draft` stands for: none if it is finished, and its sub-tasks if it is a group.
   const expand = (draft: Draft): Draft[] => {
     if (draft.state === 'done' || draft.state === 'cancelled') return [];
     return isGroup(draft) ? required(draft).flatMap(expand) : [draft];
   };
+  // Returns a draft's sub-tasks, except the optional ones (`given: false`).
   const required = (draft: Draft): Draft[] => (children.get(draft) ?? []).filter((child) => child.fields.given !== false);
 
   const needs = new Map<Draft, Draft[]>();
@@ -49,6 +53,7 @@ export function resolveNeeds(
   }
   if (fulfilled > 0) diagnostics.note(0, `${fulfilled} ${fulfilled === 1 ? 'dependency is' : 'dependencies are'} already done`);
 
+  // Add the dependencies that follow from the order of the list, unless that creates a cycle.
   const withOrder = new Map([...needs].map(([draft, own]) => [draft, [...own, ...draft.after.slice(0, NEEDS_MAX + 1)]]));
   const hasOrder = open.some((draft) => draft.after.length > 0);
   const contradicts = hasOrder && findCycles(withOrder, ids).length > 0;
@@ -97,6 +102,10 @@ interface StatedNeeds {
   readonly waiting: Map<Draft, string>;
 }
 
+/**
+ * Looks up the dependencies that the drafts state explicitly. An unknown name in `needs` is a problem that rejects the list,
+ * while one in prose or a tracker's link gets at most a note.
+ */
 function statedNeeds(
   drafts: readonly Draft[],
   ids: ReadonlyMap<Draft, string>,

@@ -24,8 +24,8 @@ export function readTaskDirectory({ fields: { directory }, line }: Draft, diagno
 }
 
 /**
- * Makes a claim relative to the top, resolving leading `../`. One that would leave the repository is kept, so that validation
- * rejects it.
+ * Converts a claim that is relative to `directory` into one relative to the top of the repository, resolving leading `../`. A
+ * claim that would leave the repository keeps its `..`, so that validation rejects it.
  */
 export function claimFromTop(claim: string, directory: string): string {
   if (directory === '' || /^[/!]/.test(claim)) return claim;
@@ -38,7 +38,7 @@ export function claimFromTop(claim: string, directory: string): string {
 export function checkFromTop(command: string, directory: string): string {
   if (directory === '') return command;
   const enter = `cd ${shellWord(directory.startsWith('-') ? `./${directory}` : directory)}`;
-  // `&&` guards only the first command of a list, so exit instead. Otherwise the rest would run at the top if the directory is
-  // missing.
+  // In `cd x && a; b`, the command `b` would run at the top of the repository if `x` is missing. So exit instead when the check
+  // consists of several commands.
   return /[;\n]|\|\||(?<![&>])&(?!&)/.test(command) ? `${enter} || exit 1; ${command}` : `${enter} && ${command}`;
 }

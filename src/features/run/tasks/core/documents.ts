@@ -1,6 +1,8 @@
 /**
  * Reads task lists in YAML, JSON and JSON Lines. It finds the list of tasks in the document and the line of each entry, and
- * passes the entries to `RecordReader`.
+ * passes the entries to `RecordReader`, which turns them into drafts (tasks whose ids and dependencies are not yet resolved). It
+ * also knows the formats of three outside tools: Ralph, Task Master and Beads. In `Diagnostics`, a problem rejects the list and a
+ * note only informs the user.
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
 import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, RECORDS_MAX, type TaskProblem } from './draft.ts';
@@ -40,6 +42,7 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
     list = key === null ? null : top.get(key, true);
   }
   if (!isSeq<ParsedNode>(list)) return reportNoList('write `- title: fix the parser`, one entry per task', diagnostics);
+  // Records the line of each sub-task, at any depth, for the reader's messages.
   const noteLines = (node: unknown, value: unknown): void => {
     if (!isMap(node) || !isRecord(value)) return;
     for (const [key, entries] of Object.entries(value)) {
@@ -124,6 +127,7 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   const parsed = parseJson(text, 0, diagnostics);
   if (parsed === null) return [];
   let list = parsed.value;
+  // For a Ralph file, the project name and description that its stories share. Null for any other format.
   let story: string | null = null;
   if (isRecord(list) && !containsTaskList(list)) {
     // A single issue, as `gh issue view --json` prints it.
@@ -152,7 +156,10 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   return reader.finish();
 }
 
-/** Reads Ralph's user stories. Ralph works on one at a time, lowest `priority` first, so a story may build on those before it. */
+/**
+ * Reads Ralph's user stories. Ralph works on one story at a time, lowest `priority` first, so they run in that order unless the
+ * file uses `needs`.
+ */
 function readStories(
   stories: readonly unknown[],
   feature: string,
@@ -223,7 +230,10 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
   return tag ?? null;
 }
 
-/** Returns the top-level key that has the task list. A task attribute next to it would apply to no task, so it is an error. */
+/**
+ * Returns the top-level key that holds the task list. A task attribute such as `checks` at the top level would apply to no task,
+ * so it is reported as a problem.
+ */
 function listKey(
   keys: readonly string[],
   isList: (key: string) => boolean,

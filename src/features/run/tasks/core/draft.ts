@@ -32,6 +32,7 @@ export const ATTRIBUTES = [
   'directory',
 ] as const;
 export type Attribute = (typeof ATTRIBUTES)[number];
+/** The fields of a task. `given: false` marks an optional task, for which no other task waits. */
 export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;
 
@@ -46,8 +47,8 @@ export interface ReadOptions {
 }
 
 /**
- * The state of a listed task. A dependency on a done or cancelled task is fulfilled, and one on a postponed task excludes the
- * dependent task too.
+ * The state of a listed task. A dependency on a done or cancelled task is fulfilled. A postponed task is left out of the run, and
+ * so is every task that depends on it.
  */
 export type State = 'open' | 'done' | 'cancelled' | 'postponed';
 
@@ -69,17 +70,20 @@ export interface Draft {
   slugSource?: string;
   /** Other names by which dependencies may refer to it, such as `2.1` or a tracker's internal id. */
   readonly aliases: string[];
+  /** Tasks that this one depends on, according to its prose or a tracker's links. */
   readonly dependsOn: Reference[];
   /** Tasks that depend on this one. */
   readonly blocks: Reference[];
   /** Dependencies that follow from its position in the list. */
   after: readonly Draft[];
   parent: Draft | null;
-  /** If it has sub-tasks: whether it remains a task that runs after them, instead of only grouping them. */
+  /** For a task with sub-tasks: true if it has work of its own and runs after them, and false if it only groups them. */
   hasOwnWork: boolean;
-  /** The enclosing headings and introductions, which are placed before its text. */
+  /** The headings and introductory prose above the task in the list, which are added to the task's text. */
   context: string;
-  /** How many leading characters of its text belong to the title's paragraph. The context is inserted after them. */
+  /**
+   * Set if the title's paragraph continues in the task's text: the length of that continuation. `context` is inserted after it.
+   */
   leadLength?: number;
 }
 
@@ -99,7 +103,8 @@ export interface TaskProblem {
 }
 
 /**
- * A file in a folder of task files. The lines of all files are numbered in one sequence, and `offset` of them precede this file.
+ * A file in a folder of task files. The lines of all files are numbered in one sequence, and `offset` is the number of lines in
+ * the files before this one.
  */
 export interface Source {
   readonly name: string;

@@ -18,12 +18,16 @@ const TITLE_LINE_MAX = 200; // a longer line is assumed not to be wrapped either
 const MARKER_WIDTH = '- [ ] '.length;
 /** Matches a line that ends in mid-sentence. */
 const UNFINISHED = /(?:,|\b(?:an|the|and|or|but|of|to|in|on|for|with|from|by|that|which|except|unless|not))$/;
-/** Matches an explicit dependency line. In a task with steps only these count, because "after step 2" refers to its own steps. */
+/**
+ * Matches an explicit dependency line. In a task with steps, only the title and such lines are searched for dependencies, because
+ * "after step 2" elsewhere refers to the task's own steps.
+ */
 const DEPENDENCY_LINE = /^[\s*_>+-]{0,40}(?:depends|dependencies|blocked by|prerequisites?)\b|\b(?:depends on|blocked by) task/i;
 
 /**
- * Reads a task into a draft. If `form` is `item`, the lines directly below the title may continue it. A `section` is a heading
- * whose body has steps.
+ * Reads a task into a draft (a task whose id and dependencies are not yet resolved). It moves the attributes into fields, splits
+ * the remaining lines into title and text, and finds dependencies in the prose. `form` is `item` for a list item, whose title may
+ * wrap onto the following lines, `section` for a heading whose body has steps, and otherwise `text`.
  */
 export function readEntry(
   head: Line,
@@ -36,6 +40,7 @@ export function readEntry(
   const diagnostics = state === 'open' ? sharedDiagnostics : new Diagnostics();
   const fields: Fields = {};
   const lines = [head, ...body];
+  // The lines without their attributes. Attributes are read only in the first paragraph and on lines that start with `(`.
   const kept: Line[] = [];
   let isFirstParagraph = true;
   for (let i = 0; i < lines.length; i++) {
@@ -63,6 +68,7 @@ export function readEntry(
   const prose = kept.filter((line) => !line.isCode);
   for (const line of prose) if (mentionsAttribute(line.text)) diagnostics.note(line.number, UNREAD_ATTRIBUTE);
   const firstLine = kept[0]?.text.trim() ?? '';
+  // `titleLines` counts the lines of the title, and `paragraph` those of the first paragraph, which may be longer.
   let titleLines = 1;
   let paragraph = 1;
   const isProse = (line: Line | undefined): boolean =>
@@ -82,6 +88,7 @@ export function readEntry(
   fields.text = outdent(texts.slice(titleLines));
   const draft = newDraft(head.number, fields, state);
   draft.slugSource = firstLine;
+  // Record where the first paragraph ends in the text, so that context is not inserted in the middle of it.
   if (paragraph > titleLines && !endsInAttributes)
     draft.leadLength = withoutControls(
       String(fields.text)

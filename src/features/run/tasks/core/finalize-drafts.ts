@@ -14,8 +14,8 @@ import { buildTaskSpec } from './task-spec.ts';
 const INHERITED = ['claims', 'agent', 'allow', 'capabilities', 'directory'] as const;
 
 /**
- * Returns the specs of the open tasks. `outside` has the ids of the run's other tasks, on which these may depend, and `reserved`
- * the ids that these must not reuse.
+ * Returns the specs of the open tasks. They may depend on the run's other tasks, whose ids are in `outside`, and must not reuse
+ * an id in `reserved`. `directory` is the working directory of tasks that name none.
  */
 export function finalizeDrafts(
   drafts: readonly Draft[],
@@ -52,7 +52,10 @@ export function finalizeDrafts(
   });
 }
 
-/** Maps each derived id to a stable one, which depends only on the titles of the task and its ancestors. */
+/**
+ * Maps each id that was derived from a title to a stable id, which depends only on the titles of the task and its ancestors. It
+ * therefore stays the same when other tasks are added, moved or removed.
+ */
 function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
   const repeats = new Map<string, number>();
   const derived = [...ids].filter(([{ fields }, id]) => fields.id !== id && fields.id !== Number(id));

@@ -16,8 +16,8 @@ const MEASURES_CHARS = 32 * 1024;
 const NOTES_CHARS = 16 * 1024;
 
 /**
- * Creates a repair task for each check that fails (is `red`) or times out on the base commit. Checks in which the same tests fail
- * share one task. `red` has the output lines of the failing checks.
+ * Creates a repair task for each check that fails or times out on the base commit. The task's `mends` field names that check.
+ * Checks in which the same tests fail share one task. `red` has the output lines of the failing checks.
  */
 export function tasksForFailingChecks(
   baseline: Pick<work.BaselineResult, 'verdicts'>,
@@ -57,7 +57,8 @@ export function tasksForFailingChecks(
 }
 
 /**
- * Returns the names of the user's agents that no task names. They compete with a goal's own agents on the tasks that it finds.
+ * Returns the names of the user's agents that no task asks for. They compete with a goal's own agents (those with `only`) on the
+ * tasks that the goal finds.
  */
 export function unassignedAgents(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskSpec>): string[] {
   const assigned = new Set([...tasks].map((task) => task.agent));

@@ -18,8 +18,8 @@ export function hasTitle({ frontMatter }: Outline): boolean {
 }
 
 /**
- * Whether the file is a single task. A plan can also have a title, but then its body marks its tasks and it has no `id` and
- * `status`.
+ * Whether the file is a single task. A plan with many tasks can also have a title in its front matter. So a file with a title is
+ * one task if it also has an `id` and a `status`, or if nothing in its body is marked as a task or phase.
  */
 export function isOneTask(outline: Outline): boolean {
   if (!hasTitle(outline)) return false;
@@ -55,7 +55,7 @@ export function addFileTask(
   const isTicked = record['status'] === undefined && steps.length > 0 && steps.every((state) => state === 'done');
   const draft = reader.addFields([...fields, ['text', [body, ...lists].join('\n\n').trim()]], offset + 1);
   if (isDone || isTicked) draft.state = 'done';
-  // Links keep the prefix `task` even if the project uses another one for its ids, so add it as an alias.
+  // Backlog.md writes a link as `task-7` even if the project's ids look like `BACK-7`, so add `task-7` and `7` as aliases.
   const number = typeof record['id'] === 'string' ? /^[A-Za-z]+-([\d.]+)$/.exec(record['id'])?.[1] : undefined;
   if (number !== undefined) draft.aliases.push(`task-${number}`, number);
 }

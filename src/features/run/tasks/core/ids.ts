@@ -12,7 +12,8 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     const id = givenId(draft, taken, diagnostics);
     if (id !== null) ids.set(draft, id);
   }
-  // A task that does not run needs its id only as a dependency target. If that id is invalid or taken, it gets a derived one.
+  // A task that does not run needs an id only so that others can depend on it. If its id is invalid or taken, it gets a derived
+  // one.
   for (const draft of ordered.filter(({ state }) => state !== 'open')) {
     const ignoredDiagnostics = new Diagnostics();
     const id = givenId(draft, taken, ignoredDiagnostics);
@@ -56,6 +57,10 @@ export function titleSlug(draft: Draft): string {
   return slug;
 }
 
+/**
+ * Validates the id that the list gives to a draft, and records its line in `taken`. Returns null if there is none, and a
+ * placeholder if it is invalid.
+ */
 function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnostics): string | null {
   const value = draft.fields.id;
   if (value === undefined || value === null || value === '') return null;

@@ -1,7 +1,16 @@
 /**
- * Reads task lists in Markdown and plain text. The tasks are the first of these that applies: the document itself if its front
- * matter has a title, its labelled headings, its checklist items, the rows of a table, its other headings, its list items or its
- * lines. Surrounding prose becomes the tasks' context, and anything that is not used is reported in a note.
+ * Reads task lists in Markdown and plain text into drafts (tasks whose ids and dependencies are not yet resolved). The first of
+ * these forms that applies gives the tasks:
+ *
+ * 1. The document itself, if its front matter has a title.
+ * 2. Labelled headings, such as `## Task 1: …`.
+ * 3. Checklist items.
+ * 4. The rows of a table.
+ * 5. Other headings, list items or lines.
+ *
+ * `--read-as` (`readAs`) overrides the choice. The headings and prose above a task become its "context", which is added to its
+ * text. Anything that is not used is reported in a note. A heading or line that is a task is first converted to a block of kind
+ * `item`. A heading keeps its `level` above 0.
  */
 import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
@@ -97,6 +106,7 @@ function containsCheckbox(block: Block): boolean {
   );
 }
 
+/** Turns list items into drafts, and gives each the context of the headings and prose above it. */
 class ListReader {
   readonly #outline: Outline;
   readonly #isChecklist: boolean;
@@ -113,6 +123,10 @@ class ListReader {
     this.#diagnostics = diagnostics;
   }
 
+  /**
+   * Walks the blocks in order. Prose before a section's first task introduces the whole section, and later prose only the list
+   * that follows it. Returns the drafts with their places in the document.
+   */
   read(blocks: readonly Block[]): Placed[] {
     this.#contextMax = Math.min(CONTEXT_MAX, CONTEXT_TOTAL_MAX / Math.max(1, blocks.length));
     const sections: Section[] = [{ heading: null, intro: [] }];
@@ -157,8 +171,13 @@ class ListReader {
     return this.#placed;
   }
 
+  /**
+   * Reads one item and its sub-tasks. An item that only labels a nested list, such as `- Backend:`, adds to the context and is
+   * not a task. `box` is the text in an item's checkbox, or null if it has none.
+   */
   #readItem(block: Block, above: Surroundings, parent: Draft | null): void {
-    if (this.#openTasks > 2 * TASKS_MAX) return; // the list will be rejected as too long anyway, even if half of these do not run
+    // The list will be rejected as too long, even if half of these tasks are later left out.
+    if (this.#openTasks > 2 * TASKS_MAX) return;
     const marks = parseMarkers(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
     const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
@@ -252,6 +271,7 @@ class ListReader {
     return lines;
   }
 
+  /** Builds a task's context: its heading path, and as much of the prose as fits. */
   #context({ path, prose }: Surroundings): string {
     let context = path.length === 0 ? '' : `Part of: ${path.join(' > ')}`;
     for (const block of prose) {
@@ -290,6 +310,10 @@ class ListReader {
     this.#diagnostics.note(block.line, 'list items without a checkbox are not tasks', block.end);
   }
 
+  /**
+   * Reports a block that is not a task. If it became context, reports only the checkboxes and attributes in it, which have no
+   * effect.
+   */
   #noteUnread(block: Block): void {
     if (!this.#used.has(block)) return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
     for (let line = block.line; line <= block.end; line++) {

@@ -42,6 +42,10 @@ export interface Layout {
   readonly setsOrder: boolean;
 }
 
+/**
+ * Registers each task's number as an alias, and sets the order by the first scheme that applies: Spec Kit numbers, Kiro numbers,
+ * numbered task headings with steps, or phases such as "Phase 2". Otherwise the tasks stay parallel.
+ */
 export function applyNumbering(
   placed: readonly Placed[],
   { isChecklist, phases, setsOrder }: Layout,
@@ -108,6 +112,7 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
   return 'read as a Spec Kit list: tasks run in the order written, and neighbours marked [P] in parallel';
 }
 
+/** Links sub-tasks such as `2.1` to their parents, and makes the tasks run one after another. Returns a note for the user. */
 function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnostics: Diagnostics): string {
   // Sub-tasks are nested in some files and follow their parent at the same level in others.
   const byNumber = new Map<string, Draft>();
@@ -127,11 +132,12 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
       String(parent.fields.text)
         .replace(/^.*Requirements:.*$/gm, '')
         .trim() !== '';
-    // It has checks, so it stays a task and runs after its sub-tasks.
+    // A parent with checks or a `repairs` field stays a task, and runs after its sub-tasks.
     if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue;
     parent.hasOwnWork = false;
     if (!hasOwnSteps && subtasks.some((child) => child.fields.given !== false)) continue;
-    // Run the parent's own steps first, because the sub-tasks, mostly tests, build on them.
+    // The parent has steps of its own, or only optional sub-tasks. Detach the sub-tasks so that the parent runs first, because
+    // they are mostly tests that build on its steps.
     for (const child of subtasks) child.parent = parent.parent;
     parent.fields.text =
       `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();

@@ -109,9 +109,10 @@ function parseBlocks(lines: readonly string[]): Node {
  */
 function lengthenOuterFences(lines: string[]): void {
   let [start, depth, isNested] = [0, 0, false];
+  // A fence without a language opens an inner block if it follows a blank line or a colon, and has text directly below it.
   const isIntroduced = (i: number): boolean =>
     /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
-  let longer = ''; // the open fence that is already long enough, if any
+  let longer = ''; // the marker of an open fence that needs no lengthening (four or more backticks, or tildes), or ''
   lines.forEach((line, i) => {
     const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
     if (long !== undefined && depth === 0) longer = longer === '' ? long : long.startsWith(longer) ? '' : longer;
@@ -177,6 +178,7 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
     return { kind, line: from + offset, end: end + offset, title: '', level: 0, number: null, children: [], ...more };
   };
 
+  // Returns the lines as a text block. If they hide a checklist, parses the lines from there on again, without their indentation.
   const text = (from: number, to: number, depth: number): Block[] => {
     if (from > to) return [];
     const own = lines.slice(from - 1, to);

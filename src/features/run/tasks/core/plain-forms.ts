@@ -40,6 +40,8 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
     }
   }
   const hasList = blocks.some((block) => block.kind === 'item');
+  // No heading is marked as a task, so guess. Prefer the list items unless there are several headings and most sections begin
+  // with a description. Prefer the lines if a single heading is followed by a list of lines.
   if (marked.length === 0 && !isForced) {
     const isDescribed = ([first]: Block[]): boolean =>
       first?.kind !== 'item' && !/:\W*$/.test(lines[(first?.end ?? 0) - 1] ?? '');
@@ -57,7 +59,7 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
   return result.map((block) => (block.kind === 'item' && block.level === 0 ? { ...block, kind: 'text' } : block));
 }
 
-/** Returns the highest level that has several headings, skipping levels whose headings only group those below them. */
+/** Returns the outermost heading level that has several headings, skipping levels whose headings only group those below them. */
 function taskLevel(blocks: readonly Block[], named: readonly Block[]): number {
   const next = new Map(blocks.map((block, i) => [block, blocks[i + 1]]));
   const at = (level: number): Block[] => named.filter((heading) => heading.level === level);
@@ -70,7 +72,11 @@ function taskLevel(blocks: readonly Block[], named: readonly Block[]): number {
   return named.at(-1)?.level ?? 0;
 }
 
-/** For a document with both plain lines and lists, guesses whether the lines are the tasks or only introduce the lists. */
+/**
+ * For a document with both plain lines and lists, guesses whether the lines are the tasks or only introduce the lists. The answer
+ * is `yes` if there are at least three such lines, no list is titled like a task list, and either most list items are single
+ * words or the lines without closing punctuation outnumber the items.
+ */
 export function areLinesTasks({ blocks, lines }: Outline): 'yes' | 'perhaps' | 'no' {
   const items = blocks.filter(({ kind }) => kind === 'item');
   const plain = blocks.flatMap(({ kind, line, end }) => {

@@ -75,6 +75,10 @@ export class RecordReader {
     return null;
   }
 
+  /**
+   * Adds one record as a task. Each field is used by its `Meaning` (record-fields.ts): `Summary` and `name` both mean the title,
+   * for example, and `own` covers Skein's attributes such as `checks`. `parent` is set for a nested sub-task.
+   */
   addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
     const all = this.#byMeaning(given, line);
     const fieldsWith = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
@@ -94,7 +98,7 @@ export class RecordReader {
     const ids = fieldsWith('id').map(([, value]) => value);
     fields.id = ids[0] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
     if (typeof fields.id === 'string') fields.id = fields.id.trim().replace(/^#(?=\d)/, '');
-    // Task Master numbers sub-tasks from 1 within each task.
+    // Task Master numbers sub-tasks from 1 within each task, so prefix the parent's id: sub-task 2 of task 5 becomes `5.2`.
     const prefix = parent !== null && isScalar(parent.fields.id) ? `${parent.fields.id}.` : null;
     if (prefix !== null && /^\d+$/.test(scalarText(fields.id))) fields.id = `${prefix}${scalarText(fields.id)}`;
 
@@ -105,6 +109,8 @@ export class RecordReader {
     for (const [, value] of fieldsWith('parent').slice(0, 1)) this.#links.push([draft, referenceName(value)]);
     for (const [, value] of fieldsWith('subIssues')) for (const { name } of toReferences(value)) this.#links.push([name, draft]);
     if (fieldsWith('type').some(([, value]) => referenceName(value).toLowerCase() === 'epic')) this.#epics.add(draft);
+    // Derives a task's state from its status names and its done or cancelled flags. A task that is `blocked` without naming a
+    // blocker is postponed, which leaves it out of the run.
     draft.state = parent === null || parent.state === 'open' ? this.#readState(fieldsWith, draft) : parent.state;
     this.#add(draft);
     if (parent !== null) this.#links.push([draft, parent]);
@@ -113,6 +119,7 @@ export class RecordReader {
     // Anyone can open an issue, so attributes in its text are not applied: they could add a command or waive a review.
     if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one)))
       this.#diagnostics.note(line, 'attributes within a title or description are not applied; give them as fields or columns');
+    // Search the prose for dependencies only if the field names show that the record comes from a tracker.
     if (texts.some(([name]) => name !== 'text') || fieldsWith('id').some(([name]) => name !== 'id'))
       for (const reference of referencesIn(prose)) draft.dependsOn.push(reference);
     for (const [name, value] of fieldsWith('subtasks')) this.#addSubtasks(draft, name, value, depth);
@@ -124,6 +131,7 @@ export class RecordReader {
     this.#unused.add(clip(name));
   }
 
+  /** Links sub-tasks to their parents, reports unused fields and returns the drafts. */
   finish(): Draft[] {
     const byName = new Map<string, Draft>();
     for (const draft of this.#drafts)
@@ -250,7 +258,10 @@ export class RecordReader {
   }
 }
 
-/** Flattens a record into fields. Jira's API nests everything but the key under `fields`, and Ralph's `passes` means done. */
+/**
+ * Flattens a record into fields. Jira's API nests everything but the key under `fields`. In the task files of the Ralph agent
+ * loop, `passes` means done.
+ */
 function flattenFields(record: Record<string, unknown>): Field[] {
   return Object.entries(record).flatMap(([name, value]): Field[] =>
     name === 'fields' && isRecord(value)

@@ -11,7 +11,8 @@ import { capabilityProblem } from '../../plan/core/routing/eligibility.ts';
 export const ADDED_PENDING_MAX = 1000;
 
 /**
- * Returns why these tasks cannot be added in this order, or null if they can. It ignores `ADDED_PENDING_MAX`, which is temporary.
+ * Returns why these tasks cannot be added in this order, or null if they can. It does not check `ADDED_PENDING_MAX`, because that
+ * limit is only a reason to wait.
  */
 export function whyNotAdded(
   run: work.RunRecord,
@@ -21,6 +22,7 @@ export function whyNotAdded(
   const name = `run ${run.spec.run}`;
   if (!isActive(run)) return `${name} has ended`;
   if (run.phase === 'draining') return `${name} is stopping and starts nothing new`;
+  // An agent with `only` works for one goal, and cannot take an added task.
   if (!run.spec.agents.some(({ only }) => only === null)) return `${name} was started without an agent`;
   if (tasks.length >= TASKS_MAX) return `${name} has ${TASKS_MAX} tasks, the limit for one run`;
   if (tasks.length + requests.length > TASKS_MAX)

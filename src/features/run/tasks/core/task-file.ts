@@ -132,7 +132,7 @@ export function parseFolder(
       offset += lineAt(clean, clean.length);
     }
     const drafts = reader.finish();
-    // A parent has its own acceptance criteria, so it remains a task once its sub-tasks are finished.
+    // A parent has its own acceptance criteria. So once none of its sub-tasks is open, the parent runs as a task itself.
     const groups = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
     for (const draft of drafts) draft.hasOwnWork ||= !groups.has(draft);
     const names = clip(files.map(({ name }) => name).join(', '));
@@ -147,6 +147,10 @@ export function parseFolder(
   return draftsToTasks(readAll, otherIds, options, diagnostics);
 }
 
+/**
+ * Validates `--read-as`, reads the drafts (tasks whose ids and dependencies are not yet resolved) and turns them into final
+ * tasks.
+ */
 function draftsToTasks(
   readDrafts: () => Draft[],
   otherIds: readonly string[],

@@ -10,6 +10,7 @@ import type { Block, Outline } from './outline.ts';
 import { phaseIn } from './phases.ts';
 import { stateNamed } from './status.ts';
 
+/** Matches the label of a task heading, such as `Task 1`, `Step A:`, `T001` or `ENG-12:`. */
 const LABEL =
   /^[^\p{L}\d]{0,6}(?:(?:[Tt]ask|TASK|[Ss]tep|STEP) [A-Z](?=\d|[:.)])|(?:[Tt]ask|TASK|[Ss]tep|STEP|[Ii]ssue|[Tt]icket|(?:[Uu]ser )?[Ss]tory|[Ff]eature|[Bb]ug|任务)[ -]?#?(?=\d)|T-?(?=\d+\b)|[A-Z][A-Z\d]{1,9}-(?=\d+\]?(?::| [-–—] )))([\d.]*)/u;
 const CRITERIA =
@@ -55,6 +56,8 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   const steps = boxesIn([...inside]);
   const asides = findNonTaskCheckboxes(outline, inside, sections);
   const others = outline.blocks.filter((block) => !inside.has(block) && !asides.has(block) && boxesIn([block]).length > 0);
+  // The checkboxes are the tasks if there is no task section, if a checkbox inside one is explicitly a task, or if all checkboxes
+  // lie outside the sections.
   if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || (steps.length === 0 && others.length > 0)))) {
     const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
     for (const { heading } of sections) diagnostics.note(heading.line, hint);
@@ -147,6 +150,10 @@ function findNonTaskCheckboxes({ blocks, lines }: Outline, inside: ReadonlySet<B
   return asides;
 }
 
+/**
+ * Converts a section to a checklist item. Its state comes from the heading's checkbox or suffix, from a `Status:` line, or from
+ * all its steps being ticked.
+ */
 function sectionToItem({ heading, blocks }: Section, lines: readonly string[]): Block {
   const end = blocks.at(-1)?.end ?? heading.end;
   const marks = parseMarkers(heading.title);
