@@ -1,4 +1,7 @@
-/** Reads the tasks of a run from its task file or folder, its `-m` messages, and the tasks passed through the API. */
+/**
+ * Reads the tasks of a run from its task file or folder, from the `-m` messages of the command line, and from the tasks passed
+ * through the API. The parsers report each error as a `TaskProblem`, which has a line, a message (`what`) and a remedy (`todo`).
+ */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -20,8 +23,8 @@ const FILES_MAX = 2 * TASKS_MAX;
 const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * Reads all tasks of a request. `otherIds` are the tasks of a live run on which those in the file may depend. `directory` is the
- * run's working directory, relative to the top of the repository.
+ * Reads all tasks of a request. When tasks are added to a live run, `otherIds` are the ids of its existing tasks, on which the
+ * new tasks may depend. `directory` is the run's working directory, relative to the top of the repository.
  */
 export async function readTasks(
   request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'> & Pick<ReadOptions, 'hasStableIds'>,
@@ -85,6 +88,7 @@ export async function readTasks(
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
+    // The API's attribute `mends` is called `repairs` in a task file.
     const { mends: repairs, ...others } = attributes;
     const fields = {
       id,
@@ -119,8 +123,8 @@ async function readBounded(source: string | AsyncIterable<Buffer | string>): Pro
 }
 
 /**
- * Reads the Markdown files of a folder. The Backlog.md tool keeps them in `tasks`, and finished ones that may still be
- * dependencies in `completed`.
+ * Reads the Markdown files of a folder. It also supports the layout of the Backlog.md tool, which keeps open tasks in `tasks/`
+ * and finished tasks in `completed/`. Finished tasks are read because open tasks may name them as dependencies.
  */
 function readFolder(path: string): FolderFile[] | TaskProblem {
   const isFolder = (name: string): boolean => statSync(join(path, name), { throwIfNoEntry: false })?.isDirectory() === true;
@@ -187,8 +191,9 @@ export function decodeText(bytes: Buffer): { readonly text: string; readonly enc
  * page.
  */
 function detectEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252' | null {
+  // Recognise UTF-16 by a byte order mark, or by zeros in alternating positions among the first four bytes.
   const [a, b, c, d] = bytes;
-  if ((a === 0 && b === 0) || (c === 0 && d === 0)) return null; // UTF-32
+  if ((a === 0 && b === 0) || (c === 0 && d === 0)) return null; // UTF-32 or binary data
   if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return 'utf-16le';
   if ((a === 0xfe && b === 0xff) || (a === 0 && c === 0)) return 'utf-16be';
   if (isUtf8(bytes)) return 'utf-8';

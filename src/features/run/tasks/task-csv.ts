@@ -12,7 +12,7 @@ export const readCsv: CsvReader = (text, delimiter) => {
     parse(text, {
       delimiter,
       record_delimiter: '\n',
-      relax_column_count: true, // Linear writes rows that are shorter than its header
+      relax_column_count: true, // CSV exports of the Linear issue tracker have rows that are shorter than the header
       relax_quotes: true,
       ltrim: true,
       on_record: (cells: string[], { lines }) => {
@@ -38,7 +38,8 @@ function hasTooManyRows(text: string, delimiter: string): boolean {
     else if (char !== ' ') {
       if (isEmpty) rows++;
       [isEmpty, startsCell] = [false, char === '"' && startsCell];
-      // Skip to the closing quote. A quote directly after it is an escaped one, and reopens the value.
+      // Skip to the closing quote. If another quote follows directly, the pair is an escaped quote, and the next iteration skips
+      // the rest of the value.
       if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;
     }
   }

@@ -37,7 +37,10 @@ export async function resolveRunDirectories(
   );
 }
 
-/** Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. */
+/**
+ * Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. If the run was started in
+ * a subdirectory, the returned tasks that have no directory get the field `startedIn`, so that their agents are told.
+ */
 export function checkTaskDirectories(
   tasks: readonly work.TaskSpec[],
   { directory, startedIn }: RunDirectories,
@@ -48,8 +51,10 @@ export function checkTaskDirectories(
   for (const [name, own] of byDirectory) {
     if (name === '') continue;
     const isCommitted = files.some((file) => file.startsWith(`${name}/`));
+    // A file at this path, or at one of its parents, makes it impossible to create the directory.
     const blocking = isCommitted ? undefined : files.find((file) => `${name}/`.startsWith(`${file}/`));
-    // A task with dependencies may work in a directory that one of them creates.
+    // Find a task that cannot work in the missing directory. A task with dependencies (`needs`) is accepted, because one of its
+    // dependencies may create the directory.
     const first = isCommitted ? undefined : own.find(({ needs }) => needs.length === 0 || blocking !== undefined);
     if (first !== undefined)
       return refuse(

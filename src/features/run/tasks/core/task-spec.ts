@@ -1,4 +1,7 @@
-/** Validates the fields of a draft (a task as it was read from a task list) and builds its TaskSpec. */
+/**
+ * Validates the fields of a `Draft` (a task as it was read from a task list) and builds its `TaskSpec`. Nothing here throws:
+ * `diagnostics` collects the errors (`problem`) and the warnings (`note`), each with its line in the task list.
+ */
 import { work } from '../../../../core/contracts/index.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../../core/protocol/review-kinds.ts';
 import { compileGlob } from '../../../../core/structures/index.ts';
@@ -20,6 +23,9 @@ const LIST_BOUNDS = {
   capabilities: [64, 64],
 } as const;
 
+/**
+ * The values that the caller has already worked out for the task: its id, the ids of its dependencies, and its working directory.
+ */
 interface Resolved {
   readonly id: string;
   readonly needs: string[];
@@ -28,6 +34,7 @@ interface Resolved {
   readonly claimsFrom: string;
 }
 
+/** Builds the specification of one task. Its claims and checks are rewritten to work from the top of the repository. */
 export function buildTaskSpec(
   draft: Draft,
   { id, needs, directory, claimsFrom }: Resolved,
@@ -38,12 +45,15 @@ export function buildTaskSpec(
   const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
   let text = readTextField(fields.text, 'text', line, diagnostics);
   if (title === '') diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
+  // A title that is too long is shortened below, so its full version goes at the start of the text.
   const wholeTitle = title.length > TITLE_MAX ? title : '';
+  // The context is the headings and the introduction that stand above the task in the task list.
   let context = withoutControls(draft.context);
   if (context !== '' && wholeTitle.length + context.length + text.length + 4 > TEXT_MAX) {
     diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
     context = '';
   }
+  // The first `lead` characters of the text continue the title's paragraph, so the context is inserted after them.
   const lead = context === '' ? 0 : (draft.leadLength ?? 0);
   const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
   text = [wholeTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
@@ -68,12 +78,15 @@ export function buildTaskSpec(
     text,
     needs,
     claims,
-    // Validated again, because the added `cd` counts towards the limit.
+    // For a task with a directory, `checkFromTop` has put a `cd` before each command. That counts towards the length limit, so
+    // the commands are validated again.
     checks: directory === '' ? checks : readListField(checks, 'checks', line, diagnostics),
     agent: readNameField(fields.agent, 'agent', line, diagnostics),
     estimate: readEstimate(fields.estimate, line, diagnostics),
+    // `given` means that a person requested the task, as opposed to a goal that found it.
     given: fields.given !== false,
     ...work.WITHOUT_GOAL,
+    // The check that the task must improve. Task lists call this field `repairs`.
     mends: readNameField(fields.repairs, 'repairs', line, diagnostics),
     ...(allow.length === 0 ? {} : { allow }),
     ...(capabilities.length === 0 ? {} : { capabilities }),
@@ -120,6 +133,7 @@ function readNameField(value: unknown, key: 'agent' | 'repairs', line: number, d
   return name === '' ? null : name;
 }
 
+/** Reads `allow`, the kinds of change that may land without review. */
 function readAllowField(value: unknown, line: number, diagnostics: Diagnostics): ReviewKind[] {
   const kinds = new Set<ReviewKind>();
   for (const word of readListField(value, 'allow', line, diagnostics)) {

@@ -8,6 +8,7 @@ import { firstTooDeepLine } from './outline.ts';
 import { fieldMeaning } from './record-fields.ts';
 import { stateNamed } from './status.ts';
 
+/** The most values in a file. Each line counts as one value, and an inline list or map as one value per item. */
 const VALUES_MAX = 25 * TASKS_MAX;
 
 /**
@@ -22,20 +23,24 @@ export function yamlSizeProblem(text: string): TaskProblem | null {
     (sum, line) => sum + (/^[\s-]*(?:[\w-]+:\s+)?[[{]/.test(line.slice(0, 200)) ? line.split(',').length : 1),
     0,
   );
+  // A task is "open" if it is not marked as finished. Only open tasks count towards `TASKS_MAX`.
   const open = lines.length > TASKS_MAX ? excessTask(text, lines) : null;
   if (open !== null) return { line: open, what: `more than ${TASKS_MAX} tasks`, todo: split };
   return values > VALUES_MAX ? { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split } : null;
 }
 
 /**
- * Returns null unless there are certainly too many open tasks. Then returns the line of the first one above the limit, or 0 if
- * unknown.
+ * Detects, without parsing, that the file certainly has more than `TASKS_MAX` open tasks. Returns the line of the first task
+ * above the limit, or 0 if that line is unknown. Returns null if the file may be within the limit.
  */
 function excessTask(text: string, lines: readonly string[]): number | null {
-  // Count only if a single list fills the file, because other keys may have lists that are not tasks.
+  // `marker` is the indentation and dash that start each task. Count only if a single list fills the file, because other keys may
+  // have lists that are not tasks.
   const marker = /^(?:(?:#.*|---|\w+:[ \t]*|[ \t]*)\n){0,100}( *- )/.exec(text.slice(0, 10_000))?.[1];
   if (marker === undefined || lines.filter((line) => /^\w/.test(line)).length > 1) return null;
   const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
+  // Whether a line may mark its task as finished: a status field whose value is not "open", or an inline map, alias or merge key,
+  // which could hide such a field.
   const mayClose = (line: string): boolean => {
     const [, key = '', value = ''] = /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
     const isState = key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? '');
@@ -46,7 +51,7 @@ function excessTask(text: string, lines: readonly string[]): number | null {
   return closed === 0 ? entries[TASKS_MAX]! : 0;
 }
 
-/** Explains the parser's first error, from which later ones mostly follow. `line` is where the parser noticed it. */
+/** Explains the parser's first error. Later errors are mostly its consequences. `line` is where the parser noticed the error. */
 export function yamlError(text: string, { code, message }: YAMLError, line: number): TaskProblem {
   const lines = text.split('\n');
   const problem = (at: number, what: string, todo: string): TaskProblem => ({ line: at, what: `not valid YAML: ${what}`, todo });
@@ -64,6 +69,7 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
     return problem(line, 'a value contains a colon', 'put the value in quotes');
   if (code === 'BAD_SCALAR_START')
     return problem(line, 'a value starts with a character that YAML reserves', 'put the value in quotes');
+  // For an unclosed quote, search backwards for the line that opens it.
   const quote = /closing .?quote/.test(message)
     ? lines
         .slice(0, line)
@@ -75,7 +81,7 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
   return problem(line, clip(message), 'fix the indentation or syntax on that line or the one above');
 }
 
-/** Returns the line on which `[` and `{` are nested too deeply, or 0. */
+/** Returns the line on which `[` and `{` (YAML's "flow" style) are nested too deeply, or 0 if they never are. */
 function deepFlowLine(text: string): number {
   let [depth, deepest] = [0, 0];
   for (const [char] of text.matchAll(/[[\]{}]/g))

@@ -2,6 +2,10 @@
  * Has an agent draft a task file from a specification, in a private clone. The errors of an invalid draft are sent back to the
  * agent for another attempt. Only the draft leaves the clone, and it is kept in the state directory until the task file is
  * written.
+ *
+ * Drafting is an "unrecorded run": it calls a run's activities directly, without an actor or stored records. Expected failures
+ * are returned as a `Problem`, which has the message (`what`), the advice to the user (`next`) and a `kind`: `policy` for a halt,
+ * limit or interruption, `missing` for something that the environment lacks, and `refused` if no draft was valid.
  */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -39,6 +43,7 @@ export interface DraftJob extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
   readonly output: Output;
 }
 
+/** A draft that passed validation, with its text. In this file, a `Verdict` is the result of validating a draft. */
 type Valid = Verdict & { readonly ok: true; readonly text: string };
 
 export function draftWithAgent(job: DraftJob): Promise<PlanDraft> {
@@ -55,6 +60,7 @@ class Drafting {
   /** Why no further attempt may start. */
   #stopped: Problem | null = null;
   #attempts = 0;
+  /** Whether a copy of a draft has been saved at `#draftPath`. */
   #isKept = false;
   /** The usage that the running attempt has reported. */
   #usage: work.AgentUsage | null = null;
@@ -88,6 +94,7 @@ class Drafting {
     };
   }
 
+  /** Opens the unrecorded run, watches for halts and for the caller's abort signal, makes the attempts, and cleans up. */
   async #runSupervised(): Promise<Valid | Problem> {
     const { run, prepared, signal } = this.#job;
     const { repository, limits, passEnv, access, agents } = prepared;
@@ -103,7 +110,7 @@ class Drafting {
     const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
       drain: (why) => stop(`drafting was stopped: ${why}`, false, 'skein halt --list'),
       kill: (why) => stop(`drafting was stopped: ${why}`, true, 'skein halt --list'),
-      hold: async () => {}, // concerns other agents only
+      hold: async () => {}, // a hold only concerns other agents, and drafting has just one
     });
     signal?.addEventListener('abort', interrupt);
     if (signal?.aborted === true) interrupt();
@@ -118,7 +125,8 @@ class Drafting {
     } catch (error) {
       const isExpected = error instanceof ActivityError || error instanceof InterruptedError || 'code' in Object(error);
       if (this.#stopped === null && !isExpected) throw error;
-      // The process supervisor may act on a halt before this process sees it.
+      // The process supervisor may kill the agent for a halt before this process sees that halt and sets `#stopped`. The result
+      // is an `InterruptedError`, which is therefore reported like a halt.
       const kind = error instanceof InterruptedError ? 'policy' : 'missing';
       return (
         this.#stopped ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' }
@@ -132,6 +140,7 @@ class Drafting {
     }
   }
 
+  /** Creates the clone, and runs the agent until its draft is valid or a limit is reached. `table` has the activities by name. */
   async #untilValid({ table, io: shared }: UnrecordedRun): Promise<Valid | Problem> {
     const { run, prepared, spec, output, onAttempt } = this.#job;
     const { repository, base, sandbox, limits } = prepared;
@@ -143,7 +152,7 @@ class Drafting {
       { run, repository, task: task.id, fence: 1, base, from: null, setup: null, sandbox },
       io,
     );
-    // Remove these first, because the repository may have files or links with the same names.
+    // Remove the draft and specification paths first, because the repository may have files or links with the same names.
     await Promise.all([name, SPEC_FILE].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
     await writeFile(join(workspace, SPEC_FILE), spec.text);
 
@@ -181,6 +190,7 @@ class Drafting {
       const verdict = await this.#validateDraft(join(workspace, name));
       const fatal = this.#fatalProblem(result);
       if (fatal !== null) return fatal;
+      // The model provider rate-limited the agent. Wait and try again, without counting a failed attempt.
       if (result.provider !== undefined) {
         const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Date.now()) ?? Infinity;
         if (until >= this.#deadline) return providerProblem(agent.name, result.provider);
@@ -202,6 +212,7 @@ class Drafting {
     return { ...(this.#stopped ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
   }
 
+  /** Runs one attempt and adds its cost to the spending, even if the attempt is interrupted. */
   async #runAndCharge(attempt: () => Promise<work.AgentResult>, budget: number | null): Promise<work.AgentResult> {
     this.#usage = null;
     await this.#spending.record(null);
@@ -230,7 +241,10 @@ class Drafting {
     return verdict.ok ? { ...verdict, text } : verdict;
   }
 
-  /** Returns a problem that another attempt would not fix, or null. */
+  /**
+   * Returns a problem that another attempt would not fix, or null. `touched` lists the changes that were detected in the user's
+   * repository, `over` is the limit that the agent exceeded, and `provider` is a refusal by the model provider.
+   */
   #fatalProblem({ touched, over, provider }: work.AgentResult): Problem | null {
     const { name } = this.#agent;
     if (touched.length > 0) {
@@ -257,6 +271,7 @@ class Drafting {
     };
   }
 
+  /** Writes the valid draft to the task file, and removes the saved copy. */
   async #deliver(text: string): Promise<Problem | null> {
     try {
       await writeOutput(this.#job.output, text);

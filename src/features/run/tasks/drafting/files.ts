@@ -21,17 +21,20 @@ const FORMATS: ReadonlyMap<string, DraftFormat> = new Map([
   ['.json', 'json'],
 ]);
 
+/** The user's specification, with warnings about how it was read. */
 export interface Spec {
   readonly text: string;
   readonly notes: readonly string[];
 }
 
+/** The task file to write. `force` allows replacing an existing file. */
 export interface Output {
   readonly path: string;
   readonly format: DraftFormat;
   readonly force: boolean;
 }
 
+/** Reads the specification from the path `from`, or from standard input if `from` is `-`. */
 export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>> {
   const shown = from === '-' ? 'on standard input' : from;
   const unusable = (why: string, next: string): Outcome<Spec> => refuse('missing', `the specification ${shown} ${why}`, [], next);
@@ -82,8 +85,8 @@ export async function writeOutput({ path, force }: Output, text: string): Promis
 }
 
 /**
- * Reads the agent's draft. The agent controls `path` and this process is not sandboxed, so it follows no link and does not block
- * on a pipe.
+ * Reads the agent's draft. The agent controls what is at `path`, and this process is not sandboxed. The file is therefore opened
+ * without following a symbolic link and without blocking on a named pipe.
  */
 export async function readDraft(path: string): Promise<{ readonly text: string } | { readonly error: string }> {
   const name = basename(path);

@@ -6,7 +6,7 @@ export type DraftFormat = 'md' | 'yaml' | 'json';
 
 /** The name of the specification in the agent's clone. */
 export const SPEC_FILE = 'skein-spec.md';
-const INLINE_BYTES_MAX = 24 * 1024; // with the instructions, it must fit in a task's text
+const INLINE_BYTES_MAX = 24 * 1024; // a longer specification is not quoted in the instructions, which must fit in a task's text
 
 const EXAMPLES: Readonly<Record<DraftFormat, string>> = {
   md: `- [ ] Reject empty names (id: names, claims: src/parser/**, test/parser/**, checks: \`node --test test/parser/names.test.js\`)
@@ -57,6 +57,7 @@ export function draftingText(spec: string, format: DraftFormat, checks: readonly
   ].join('\n\n');
 }
 
+/** The result of validating a draft. */
 export type Verdict =
   | { readonly ok: true; readonly tasks: readonly work.TaskSpec[]; readonly notes: readonly string[] }
   | { readonly ok: false; readonly errors: readonly string[] };

@@ -1,4 +1,7 @@
-/** Tracks what an agent's attempts at drafting a task file have used, and applies a run's limits and the daily budget to them. */
+/**
+ * Tracks what an agent's attempts at drafting a task file have used, and applies a run's limits and the daily budget to them. The
+ * daily budget is a cost limit that all runs of the repository share.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
 import { refuse } from '../../../../platform/problem.ts';
@@ -18,6 +21,9 @@ export class DraftSpending {
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
   readonly #budgetPath: string;
+  /**
+   * Whether the daily budget's store may have an entry for this drafting, which must then be updated even if nothing was spent.
+   */
   #hasEntry: boolean;
 
   /** `budgetPath` is the path of the daily budget's store. */
@@ -25,7 +31,7 @@ export class DraftSpending {
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
     this.#budgetPath = budgetPath;
-    this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may be reserved
+    this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may already be reserved
   }
 
   /** Returns the budget of the next attempt (null if unlimited), or a refusal that names the limit which was reached. */
@@ -38,6 +44,8 @@ export class DraftSpending {
         [],
         'declare its price in skein.yaml',
       );
+    // `allot` is the function with which a run budgets an attempt, so present drafting as a run with one task and one slot. It
+    // answers `go` with a budget, or `over` with the limit that was exceeded.
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
     const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
     const over = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
@@ -45,6 +53,7 @@ export class DraftSpending {
     return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
   }
 
+  /** Adds the usage of a finished attempt. If the agent reported no cost, its declared price per attempt is charged. */
   charge({ cost: reported, tokens, durationMs, isEstimate }: Spending): void {
     this.isEstimate ||= isEstimate === true;
     const cost = reported ?? this.#agent.attemptPrice;
@@ -68,6 +77,7 @@ export class DraftSpending {
     await this.#write(this.spent, 0);
   }
 
+  /** `reserved` is the amount that stays set aside in the daily budget for further attempts. */
   async #write(spent: number, open: number): Promise<void> {
     if (spent === 0 && !this.#hasEntry) return;
     this.#hasEntry = true;
@@ -76,7 +86,8 @@ export class DraftSpending {
 }
 
 /**
- * Describes a limit that was reached. Drafting runs one agent at a time, so an attempt's share is reported as the whole limit.
+ * Describes a limit that was reached. `share` is set if the limit was one attempt's share of the budget. Drafting runs one agent
+ * at a time, so that share is reported as the limit of the whole run.
  */
 export function describeLimit({ share, ...over }: work.Over): string {
   return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, over.who, {

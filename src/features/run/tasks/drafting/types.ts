@@ -1,7 +1,7 @@
 /** The options and the result of drafting a task file. */
 import type { Problem } from '../../../../platform/types.ts';
 
-/** Options of `Fleet.draft`. Paths are relative to the `cwd` of the request. */
+/** Options of `Runs.draft`. Paths are relative to the `cwd` of the request. */
 export interface DraftOptions {
   /** The specification: a text file of at most 4 MiB, or `-` for standard input. */
   readonly from: string;
@@ -37,7 +37,10 @@ export interface PlanDraft {
   readonly agent: string;
   /** How often the agent was started. */
   readonly attempts: number;
-  /** `spent` is in millionths of a USD, and leaves out the `unknown` attempts, which reported no cost and have no declared price. */
+  /**
+   * `spent` is in millionths of a USD. `unknown` is the number of attempts that `spent` leaves out, because they reported no cost
+   * and have no declared price.
+   */
   readonly cost: { readonly spent: number; readonly unknown: number; readonly isEstimate?: true };
   /** The tokens that the agent reported. */
   readonly tokens: number;
