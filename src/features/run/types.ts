@@ -16,11 +16,17 @@ export interface RunView {
   readonly tasks: readonly work.TaskRecord[];
   /** The programs with which goals search for work, and their findings. */
   readonly probes: readonly work.ProbeRecord[];
-  /** Only in `LiveRun.ended`, and not stored: what the session added to memory, and why it could not use the memory. */
+  /**
+   * The memories that this session stored, and notes on why the memory store could not be used. Present only in `LiveRun.ended`,
+   * and not saved with the run.
+   */
   readonly memory?: { readonly remembered: readonly RememberedMemory[]; readonly notes: readonly string[] };
 }
 
-/** A memory that a session stored: one that the agent of a landed change proposed, or a reviewer's reason. */
+/**
+ * A memory that was stored during a session. It was either proposed by the agent of a landed change, or is a reason that a
+ * reviewer gave.
+ */
 export interface RememberedMemory {
   readonly id: string;
   readonly task: string;
@@ -29,14 +35,20 @@ export interface RememberedMemory {
   readonly text: string;
 }
 
-/** The memory that the agents of a run share. `reader` and `author` are agent paths without a realm, such as `coding/claude`. */
+/**
+ * The memory store that the agents of a run share. `reader` and `author` are agent paths without a realm, such as
+ * `coding/claude`.
+ */
 export interface AgentMemory {
   recall(request: memory.RecallRequest, reader: string): Promise<memory.Recalled>;
   /** Resolves with the memory's id once it is durable. A repeated `key` stores nothing. */
   learn(request: memory.LearnRequest, author: string, key: string): Promise<string>;
 }
 
-/** Whether running agents in parallel pays off for the tasks that a run found, and why. */
+/**
+ * Whether running agents in parallel pays off for the tasks that a run found (`worth`), and why. `makespanMs` is the duration of
+ * the work in parallel, and `criticalPath` is its longest chain of dependent tasks.
+ */
 export interface SwarmView {
   readonly worth: boolean;
   /** A one-sentence explanation. */
@@ -78,6 +90,7 @@ export interface LiveRun {
   readonly ended: Promise<RunView>;
 }
 
+/** An early notice from a live run: a baseline verdict, a probe's finding, or a probe's progress. */
 export type RunNews =
   | { readonly kind: 'verdict'; readonly verdict: work.VerdictSummary }
   | { readonly kind: 'finding'; readonly probe: string; readonly finding: work.Finding }
@@ -87,7 +100,7 @@ export type RunNews =
 /** The state of a run, as another process reads it. */
 export interface RunReading {
   readonly view: RunView;
-  /** `live` if the run's host answered, or `stored` if no process has the run open and it was read from its store. */
+  /** `live` if the run's host answered. `stored` if no process has the run open, so that the state was read from its store. */
   readonly state: 'live' | 'stored';
   /** The host's time at the last commit. */
   readonly asOf: number;
@@ -96,6 +109,7 @@ export interface RunReading {
   readonly disk: { readonly usedBytes: number | null; readonly freeBytes: number | null };
 }
 
+/** The summary of one run in a list of runs. */
 export interface RunRow {
   readonly run: string;
   /** `interrupted` means that its host died before the run ended. */
@@ -126,7 +140,10 @@ export interface AgentChoice {
   readonly attemptPrice: number | null;
   /** Folders that it may write to in the full sandbox, and whose changes are kept: absolute, or starting with `~/`. */
   readonly state?: readonly string[];
-  /** Replace the built-in list prices in estimates, for models whose name contains the key. In USD per million tokens. */
+  /**
+   * Prices that replace the built-in list prices in cost estimates, in USD per million tokens. An entry applies to the models
+   * whose name contains its key.
+   */
   readonly prices?: Readonly<
     Record<string, { readonly input: number; readonly output: number; readonly cacheRead?: number; readonly cacheWrite?: number }>
   >;
@@ -150,7 +167,11 @@ export interface AgentChoice {
     } | null;
     readonly steps: number | null;
     readonly tokens: number | null;
-    /** The repository map's size in characters, whether tasks share it, pruning, and how prompt caching is requested. */
+    /**
+     * Settings for the model's prompt. `map` is the size in characters of the repository overview that it includes, and `share`
+     * is whether tasks share that overview. `prune` is whether text is dropped from earlier messages. `cache` is how prompt
+     * caching is requested.
+     */
     readonly context?: {
       readonly map?: number;
       readonly share?: boolean;
@@ -184,9 +205,9 @@ export interface CheckChoice {
   readonly source: string;
 }
 
-/** The input of `Fleet.prepare`. Null selects the default. `skein.yaml` and the `SKEIN_MAX_*` variables are not read. */
+/** The input of `Runs.prepare`. Null selects the default. `skein.yaml` and the `SKEIN_MAX_*` variables are not read. */
 export interface RunRequest {
-  /** The directory that task files and recordings are relative to. */
+  /** The directory that task files and recordings (for `recorded:` agents) are relative to. */
   readonly cwd: string;
   /** Path of a task file or a folder of them, `-` for standard input, or null. */
   readonly tasksFile: string | null;
@@ -196,7 +217,7 @@ export interface RunRequest {
   readonly directory?: string;
   /** Additional tasks, one per string. */
   readonly messages: readonly string[];
-  /** Additional tasks in plain text: no attributes are read from a title or text. Each may need the tasks before it. */
+  /** Additional tasks in plain text: no attributes are read from a title or text. Each task may depend on the tasks before it. */
   readonly tasks?: readonly (NewTask & { readonly attributes?: TaskAttributes })[];
   /** The commit to start from, and the branch that the work is meant for. Default: HEAD and the branch that is checked out. */
   readonly base?: { readonly commit: string; readonly branch: string };
@@ -230,17 +251,20 @@ export interface RunRequest {
   readonly passEnv: readonly string[];
   /** Kinds of change that land without review. */
   readonly allow?: readonly work.ReviewKind[];
-  /** Flags that hold a change for review. Default: none; they are only shown. */
+  /** The screening flags that hold a change for review. Default: none, so these flags are only shown. */
   readonly hold?: readonly ('new-dependency' | 'network-call' | 'special-case')[];
   /** Holds an agent's changes for review until this many of them have landed, in any run. Default: 0. */
   readonly quarantine?: number;
   /** A shell command that regenerates derived files in each landed commit, and the globs that it may write. Default time limit: 10 minutes. */
   readonly regenerate?: { readonly command: string; readonly paths: readonly string[]; readonly timeoutMs?: number };
-  /** An agent that compares each diff with its task and can hold it for review. */
+  /** An agent that compares each diff with its task, and can hold the change for review. */
   readonly reviewer?: AgentChoice;
   /** How tasks are assigned to agents, like `--routing`. Default: `reputation`. */
   readonly routing?: work.RoutingStrategy;
-  /** An agent that gets one more attempt at a task that has used all of its own, like `--senior`. It may be one of `agents`. */
+  /**
+   * An agent that makes one extra attempt at a task after the task's regular attempts are used up, like `--senior`. It may be one
+   * of `agents`.
+   */
   readonly senior?: AgentChoice;
   /** Hidden paths, ignored files and local services that the sandbox grants. */
   readonly access?: work.Access;
@@ -256,10 +280,11 @@ export interface RunRequest {
   readonly goals: readonly string[];
   /** True allows mutation testing outside a full sandbox. */
   readonly mutants: boolean;
-  /** The goal packs that define the names in `goals`. */
+  /** The goal packs (collections of goal definitions) that define the names in `goals`. */
   readonly packs: readonly GoalPack[];
 }
 
+/** A task in the plan of a run. `critical` is true if the task is on the critical path. */
 export interface PlannedTask {
   readonly id: string;
   readonly title: string;
@@ -277,6 +302,9 @@ export interface PlannedTask {
   readonly route?: { readonly agent: string } & work.RouteReason;
 }
 
+/**
+ * The expected schedule of a run. `criticalPath` is the longest chain of dependent tasks, and `makespanMs` is the total duration.
+ */
 export interface PlanView {
   readonly tasks: readonly PlannedTask[];
   readonly criticalPath: readonly string[];
@@ -296,11 +324,11 @@ export interface PlannedCommand {
   readonly source: string;
 }
 
-/** A planned run that has not started: what `skein plan` shows and `Fleet.start` takes. */
+/** A planned run that has not started: what `skein plan` shows and `Runs.start` takes. */
 export interface Prepared {
   /** Everything that defines the run except its number and branch, which it gets when it starts. */
   readonly spec: Omit<work.RunSpec, 'run' | 'branch'>;
-  /** The daily cost limit of the request. The run gets what is left of it when it starts. */
+  /** The daily cost limit of the request. When the run starts, it may spend what is left of that limit. */
   readonly costDayMax?: number;
   /** The remote workers of the request. */
   readonly machines?: readonly string[];
@@ -356,19 +384,24 @@ export interface NewTask {
   readonly text?: string;
   /** Ids of the run's tasks that must land first. */
   readonly needs?: readonly string[];
-  /** Globs of the paths that it may change. Default: any. Unlike a claim in a task list, naming a file waives no review. */
+  /**
+   * Globs of the paths that the task may change. Default: any. In a task list, claiming a file by its exact name exempts the file
+   * from some reasons for review. Naming a file here does not.
+   */
   readonly files?: readonly string[];
-  /** Only an agent whose card lists all of them works on it. A task that no agent of the run can do is refused. */
+  /** Only an agent that has all of these capabilities works on the task. A task that no agent of the run can do is refused. */
   readonly capabilities?: readonly string[];
   /** Default: derived from the title. An id that the run already has is refused. */
   readonly id?: string;
 }
 
-/** Options of `Runs.reply`. */
+/** Options of `Runs.reply`, which sends a person's answer or feedback to a task's agent. */
 export interface ReplyOptions extends TaskEditOptions {
   /** A reply with the same id is accepted only once, so an interrupted call can be repeated. Default: a new id. */
   readonly id?: string;
-  /** Whether the edits in the checkout of `Runs.open` are submitted too. Default: true. */
+  /**
+   * Whether the person's edits in the task's checkout, which `Runs.open` creates, are submitted with the reply. Default: true.
+   */
   readonly edits?: boolean;
   /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
   readonly costMax?: number | null;
@@ -378,7 +411,7 @@ export interface ReplyOptions extends TaskEditOptions {
 
 /** The result of `Runs.reply`. */
 export interface Replied {
-  /** The task that received the reply, which is a new follow-up if the named one had landed. */
+  /** The task that received the reply. If the addressed task had already landed, this is a new follow-up task. */
   readonly task: work.TaskRecord;
   /** Whether edits were submitted with it. */
   readonly edited: boolean;
@@ -386,11 +419,17 @@ export interface Replied {
   readonly resumed: LiveRun | null;
 }
 
-/** Options of `Runs.merge`. */
+/** Options of `Runs.merge`, which merges a commit into a run's branch. */
 export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
-  /** The task whose agent resolves conflicts. Default: the last one that changed a conflicting file, or else the last one that landed. */
+  /**
+   * The task whose agent resolves conflicts. Default: the last task that changed a conflicting file, or else the last task that
+   * landed.
+   */
   readonly task?: string;
-  /** @internal Set if the run's base already has the work of `task`. If that task has had no attempt, it becomes the merge. */
+  /**
+   * @internal Set if the run's base already has the work of `task`. If that task has had no attempt, the task itself is used to
+   * carry out the merge.
+   */
   readonly isDone?: boolean;
 }
 
@@ -398,24 +437,27 @@ export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
 export interface Merged {
   /** The run whose branch gets the commit. */
   readonly run: string;
-  /** The run, if it had ended and now continues in this process. Null if it is live, or has the commit or the request already. */
+  /**
+   * The run, if it had ended and now continues in this process. Null if the run is still live, already has the commit, or was
+   * already asked to merge it.
+   */
   readonly resumed: LiveRun | null;
 }
 
-/** The result of `Runs.open`. */
+/** The result of `Runs.open`: a checkout in which a person can edit a task's work. */
 export interface TaskCheckout {
   readonly path: string;
   /** True if the checkout has edits that were not submitted yet, and was therefore left unchanged. */
   readonly hasEdits: boolean;
 }
 
-/** Options of `Fleet.addTask` and `Fleet.cancelTask`. */
+/** Options of `Runs.addTask` and `Runs.cancelTask`. */
 export interface TaskEditOptions {
   /** The person, as the ledger records them. Default: the name that git would commit under. */
   readonly by?: string;
 }
 
-/** Options of `Fleet.addTask` and `Fleet.addTasks`. */
+/** Options of `Runs.addTask` and `Runs.addTasks`. */
 export interface AddTaskOptions extends TaskEditOptions {
   /** If the run has 1,000 unfinished added tasks, wait for capacity instead of refusing. Default: false. */
   readonly wait?: boolean;
@@ -423,11 +465,11 @@ export interface AddTaskOptions extends TaskEditOptions {
   readonly readAs?: NonNullable<RunRequest['readAs']>;
 }
 
-/** The result of `Fleet.addTasks`. */
+/** The result of `Runs.addTasks`. */
 export interface AddedTasks {
-  /** All tasks of the file, each after those that it needs. */
+  /** All tasks of the file. Each task comes after the tasks that it depends on. */
   readonly tasks: readonly work.TaskRecord[];
-  /** Ids of those that an earlier call had already added. */
+  /** Ids of the tasks that an earlier call had already added. */
   readonly skipped: readonly string[];
   /** Notes on what was left out of the file, or was ambiguous. */
   readonly notes: readonly string[];
@@ -435,15 +477,17 @@ export interface AddedTasks {
 
 /** What `Runs.land`, `Runs.publish` and `Runs.publishTasks` do about a conflict. */
 export interface ResolveOptions {
-  /** True has the task's agent resolve it, which costs money within the run's limits. Default: false. */
+  /** If true, the task's agent resolves the conflict, which costs money within the run's limits. Default: false. */
   readonly resolve?: boolean;
-  /** The daily budget for that, in millionths of a USD. Default: none. */
+  /** The daily budget for resolving conflicts, in millionths of a USD. Default: none. */
   readonly costDayMax?: number | null;
-  /** Called with a message when such a merge starts. */
+  /** Called with a message when the merge that resolves a conflict starts. */
   readonly onResolve?: (message: string) => void;
 }
 
-/** Options of `Fleet.land`. No conflict is resolved with `dryRun` or `plan`. */
+/**
+ * Options of `Runs.land`, which brings a run's commits onto the user's branch. No conflict is resolved with `dryRun` or `plan`.
+ */
 export interface LandOptions extends ResolveOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
@@ -451,13 +495,15 @@ export interface LandOptions extends ResolveOptions {
   readonly dryRun?: boolean;
   /** The `plan` of a dry run. Landing fails if the branch or the run's commits have changed since. */
   readonly plan?: string;
-  /** Records the landing in the run's ledger, with this person. */
+  /** The name of a person. If set, the run's ledger records that this person landed the run. */
   readonly by?: string;
 }
 
-/** Options of `Fleet.publish`. */
+/** Options of `Runs.publish`, which pushes a run's branch and opens a pull request. */
 export interface PublishOptions extends ResolveOptions {
-  /** The service behind the remote, which is then used instead of `gh`. Its token comes from the environment. */
+  /**
+   * The hosting service of the remote. If set, its API is used instead of the `gh` program. Its token comes from the environment.
+   */
   readonly forge?: 'github' | 'gitea';
   /** The remote to push to. Default: the one that the run's base branch pushes to. */
   readonly remote?: string;
@@ -465,7 +511,7 @@ export interface PublishOptions extends ResolveOptions {
   readonly base?: string;
 }
 
-/** The result of `Fleet.land`. */
+/** The result of `Runs.land`. */
 export interface LandReport {
   /** The branch that was moved, such as `main`. */
   readonly branch: string;
@@ -540,6 +586,7 @@ export interface RunEvidence {
     | null;
 }
 
+/** The URL of a published pull request, or the reason why none was published. */
 export type PullRequest = (
   | { readonly published: true; readonly url: string; readonly updated?: true }
   | { readonly published: false; readonly why: string; readonly commands: readonly string[] }
@@ -569,13 +616,14 @@ export interface ResumeOptions {
 }
 
 export interface StartOptions {
-  /** @internal The task of a fleet that the run belongs to. */
+  /** @internal Set if a fleet's agent started the run. Identifies the fleet's task that the run belongs to. */
   readonly caller?: RunCaller;
   readonly record?: boolean;
   /** Serves metrics and health checks on this port of 127.0.0.1. 0 picks a free port. */
   readonly listen?: number | null;
 }
 
+/** New limits for a run that is resumed. The fields have the units of those in `RunRequest`. */
 export interface ResumeLimits {
   readonly agentsMax: number | null;
   readonly attemptsMax: number | null;
@@ -586,7 +634,10 @@ export interface ResumeLimits {
   readonly allowances?: Allowances;
 }
 
-/** The result of replaying a run's journaled inputs through the actors of this build. */
+/**
+ * The result of replaying a run's journaled inputs through the actors of this build. `same` is true if the replay matched the
+ * record.
+ */
 export interface ReplayReport {
   readonly same: boolean;
   /** How many times the run's store was opened. */
@@ -594,7 +645,7 @@ export interface ReplayReport {
   readonly commits: number;
   readonly inputs: number;
   readonly entries: number;
-  /** Set if only sessions that an earlier version of Skein recorded differ, which is expected. */
+  /** Set if all differences are in sessions that an earlier version of Skein recorded. Such differences are expected. */
   readonly earlierVersion?: true;
   /** The first difference, or null if the replay matched. */
   readonly divergence: {

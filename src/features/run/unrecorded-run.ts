@@ -1,6 +1,7 @@
 /**
- * Provides the activities of a run without its actor and records: clones and agents, under the process supervisor, the sandbox,
- * the limits and the halts. Remote workers and plan drafting use it. `removeUnrecordedRun` removes all that it leaves on disk.
+ * An "unrecorded run" provides the activities of a run, such as creating a clone or running an agent, without the run's actor and
+ * records. The process supervisor, the sandbox, the limits and the halts still apply. Remote workers use it, and so does an agent
+ * that drafts a task file. `removeUnrecordedRun` removes all that it leaves on disk.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -25,6 +26,7 @@ import { removeInBackground } from './workspace/io/repository/remove-tree.ts';
 import { createPureThread, createWorkActivities } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 
+/** The file in the run's directory that identifies the process which owns the run. */
 const OWNER = 'worker.json';
 
 export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'onUsage' | 'askMemory' | 'access' | 'agents'> {
@@ -33,6 +35,7 @@ export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'o
   readonly scopes?: readonly string[];
 }
 
+/** `table` has the activity functions by name, and `io` is what to pass to them. */
 export interface UnrecordedRun {
   readonly table: WorkTable;
   readonly io: Pick<ActivityIo, 'exec' | 'blobs'>;
@@ -49,6 +52,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
   await mkdir(places.workspaces(run), { recursive: true });
   await mkdir(places.runDirectory(run), { recursive: true });
   await writeFile(join(places.runDirectory(run), OWNER), JSON.stringify(ownIdentity()));
+  // The supervisor lists the processes that it starts in this file.
   const record = join(places.workspaces(run), 'processes.jsonl');
   const halt = {
     path: places.haltRecord,
@@ -60,7 +64,9 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
   const supervisor = await connectSupervisor({ run, record, halt: { ...halt, answers: 'stop' } });
   const closePool = await openCheckoutPool(places, run);
   const meter = new Meter(run, limits, {});
+  // The worker thread for CPU-heavy pure functions, such as screening.
   const pure = createPureThread();
+  // Programs count towards the run's resource limits (`meter`), except for Skein's own helper commands (`plumbing`).
   const exec: ActivityIo['exec'] = (argv, execOptions) =>
     supervisor.exec(
       argv,

@@ -1,7 +1,8 @@
 /**
- * Analyses what a change adds to the code and tests, for verification. If tests fail on the old code only because a new name is
- * missing, that proves nothing about behaviour. This file detects that case, and builds a tree with the new functions emptied on
- * which the tests can be tried instead.
+ * Analyses what a change adds to the code and tests. A change is verified by tests that fail on the old code and pass on the new
+ * code. But if tests fail on the old code only because a new name is missing, that proves nothing about behaviour. This file
+ * detects that case. It also builds a tree on which the tests can be tried instead: the new code, with each new function
+ * "emptied" so that it returns at once.
  */
 import type { ChangedFile, FileVersion } from '../checks/io/mixed-trees.ts';
 import { baseName, isCode, isTestFile } from './core/screening/file-roles.ts';
@@ -15,6 +16,7 @@ const TOP_LEVEL_NAME =
   /^(?:export\s+(?:default\s+)?)?(?:abstract\s+)?(?:class|const|let|var|enum)\s+([\w$]+)|^(?:(?:module\.)?exports\.)?([\w$]+)\s*(?::[^=\n]+)?=(?!=)/gm;
 const ASSERTION =
   /assert|expect|should|verify|snapshot|raises|>>> |\b(?:t|c|is|require|test)\.\w+\(|\b(?:throw|raise|panic|exit|fail)\b/i;
+/** Matches a test line that only asks whether something exists, as with `typeof` or `hasattr`. */
 const EXISTENCE =
   /\btypeof\b|\b(?:hasattr|callable|hasOwn\w*|respond_to)\b|Defined\(|['"]function['"]|\bFunction\b|Property\([^,]*\)|['"] in \w/;
 
@@ -29,6 +31,7 @@ export class AddedCode {
   private constructor(change: Change, sources: readonly Source[]) {
     this.#change = change;
     this.#code = sources.filter(({ path }) => !isTestFile(path));
+    // A source file with inline tests, such as Rust tests or Python doctests, counts as both code and tests.
     this.#tests = sources.filter(
       ({ path, after }) => isTestFile(path) || /#\[test\]|\/\/\/ ```|>>> |import\.meta\.vitest/.test(after),
     );
@@ -54,8 +57,9 @@ export class AddedCode {
 
   /**
    * Whether tests may have failed on the previous code only because something that the change adds did not exist yet. That is the
-   * case if their output names it as missing or, with `byNewTests`, if the new test lines use a new name. This includes tests
-   * that merely assert that a name exists, which fail without a load error.
+   * case if `output` reports a new file or name as missing. If the failing tests are themselves new (`byNewTests`), it is also
+   * the case if the new test lines use a new name. This covers tests that merely assert that a name exists, which fail without a
+   * load error.
    */
   async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
@@ -65,6 +69,7 @@ export class AddedCode {
     const existing = wordsIn(this.#code.map(({ before }) => before));
     const missing = missingNames(output).filter((name) => added.has(name));
     if (missing.some((name) => !existing.has(name))) return true;
+    // Next, look at the words that occur both in the added test lines and in the added code.
     const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
     const lookedFor = wordsIn(
       this.#tests.flatMap((source) =>
@@ -75,6 +80,7 @@ export class AddedCode {
     );
     const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
     if (used.some((name) => (declared.has(name) || lookedFor.has(name)) && !existing.has(name))) return true;
+    // A word that already occurred in the old code may still be the name of a new function.
     const suspects = [...missing, ...used];
     return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));
   }
@@ -85,13 +91,14 @@ export class AddedCode {
   }
 
   /**
-   * Returns the change's tree with its new functions emptied. Returns null if there are none, or if the changed tests have no
-   * assertion and so could fail only by crashing.
+   * Returns the change's tree with its new functions emptied. Returns null if no function could be emptied, or if the changed
+   * tests have no assertion and so could fail only by crashing.
    */
   async emptiedTree(): Promise<string | null> {
     const { files, panics } = await this.#emptyFunctions();
-    // Any assertion in the file suffices, since a new row in a table-driven test has none of its own. But if the stubs panic,
-    // every caller fails, so the new lines themselves must assert.
+    // Any assertion in the file suffices, since a new row in a table-driven test has none of its own. But `panics` means that the
+    // emptied functions panic because they have no empty value to return. Every caller then fails, so the new lines themselves
+    // must assert.
     const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
     if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
     const { trees, newTree } = this.#change;

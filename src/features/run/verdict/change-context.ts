@@ -1,6 +1,6 @@
 /**
- * Reads from git what screening, which decides whether a change needs review, requires besides the diff: the scripts that the
- * checks use, and both versions of the files that are compared by content.
+ * Screening needs more than the diff to decide whether a change needs review. This file reads the rest from git: which scripts
+ * and tools the checks use (a `CheckUse`), and both versions of the files that are compared by content, such as manifests.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../checks/io/detect.ts';
@@ -31,6 +31,10 @@ const CONTENTS_MAX = 500;
 /** The most paths to pass on one command line. */
 const GREP_PATHS_MAX = 200;
 
+/**
+ * Reads the context of the change `taken`, which is based on `payload.base`. `payload.checks` are the run's checks,
+ * `payload.spec.checks` are the task's own, and `payload.guards` are the checks of tasks that have already landed.
+ */
 export async function readChange(
   payload: Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards'> & {
     readonly spec: { readonly checks: readonly string[] };
@@ -48,7 +52,7 @@ export async function readChange(
   const tree = { treeFiles, readFile };
   const { checks } = payload;
   const areDetected = checks?.every(({ source }) => source !== 'skein.yaml checks') === true;
-  // Earlier tasks may have added checks since the run began.
+  // If the run's checks were detected rather than configured, detect them again, because earlier tasks may have added checks.
   const added = areDetected ? (await detectChecks(payload.repository, tree)).checks : [];
   const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...own]);
 
@@ -62,12 +66,15 @@ export async function readChange(
   }
 
   const paths = taken.files.map(({ path }) => path);
+  // If the checks may run a tool that supports tests inside source files, search the changed files for such tests. `words` are
+  // the words in the check commands, or null if they are unknown. `git grep` exits with 1 if nothing matches.
   const words = use?.words ?? null;
   const mayRunInline =
     words === null || ['pytest', 'doctest', 'sphinx-build', 'unittest', 'vitest'].some((word) => words.has(word));
   const search = ['grep', '-q', '-F', '-e', '>>> ', '-e', 'import.meta.vitest', payload.base, taken.commit, '--', ...paths];
   const hasInlineTests =
     mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, inside)).code !== 1);
+  // `judgingFiles` finds changed files that look like code but may decide a check's result.
   const mayAlterChecks =
     hasInlineTests ||
     (checks?.length === 0 && paths.some(isManifest)) ||
@@ -108,6 +115,7 @@ export async function readVersions(
   });
   const read = new Map<string, string>();
   let at = 0;
+  // For each object, git prints the line `<id> <type> <size>`, then the content and a newline (byte 10).
   for (const id of ids) {
     const start = bytes.indexOf(10, at) + 1;
     const [name, , size] = bytes.toString('latin1', at, start).split(' ');

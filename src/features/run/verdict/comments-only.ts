@@ -25,6 +25,10 @@ const FILES_NAMED = 3;
 /** A larger patch is skipped. It is far more than the note that an agent leaves when it gives up. */
 const PATCH_BYTES_MAX = 256 * 1024;
 
+/**
+ * Returns one review reason if, documents aside, the change edits nothing but comments and the task's wording asks for more. Only
+ * tasks that a person requested (`spec.given`) are examined. Editing a `DIRECTIVE` counts as editing code.
+ */
 export async function commentsOnlyReasons(
   payload: work.TakePayload,
   taken: Pick<work.TakeResult, 'commit' | 'files'>,

@@ -15,8 +15,8 @@ export interface Completion {
 export const ONLY_COMMENTS = 'only comments changed';
 
 /**
- * Review reasons with which tests may pass although the work is not done. They void the evidence even if a person approves the
- * change.
+ * Kinds of review reason that suggest that the tests pass although the work is not done. Such a reason voids the evidence even if
+ * a person approves the change.
  */
 const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
   'test-specific',
@@ -26,7 +26,10 @@ const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
   'incomplete',
 ]);
 
-/** Returns the evidence for an attempt. `found` is what the check in the landing queue reported about its change. */
+/**
+ * Returns the evidence for an attempt. `review` and `flagged` are what screening found in its diff. `found` is what the checks
+ * reported when the change was in the queue for landing.
+ */
 export function completionEvidence(
   { review = [], flagged = [] }: work.AttemptRecord,
   found: work.LandingEntry['found'],

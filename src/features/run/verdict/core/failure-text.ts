@@ -10,7 +10,10 @@ export interface FailureInput {
   readonly violations: readonly work.Violation[];
   /** The check results for the rejected change. */
   readonly verdicts?: readonly work.CheckVerdict[];
-  /** The full output of each check, by name. The `tail` of the verdict is used for a check that is missing here. */
+  /**
+   * The full output of each check, by name. For a check that is missing here, the end of its output (`tail` in its verdict) is
+   * used.
+   */
   readonly outputs?: Readonly<Record<string, string>>;
   /** Files in which the change conflicts with changes that have landed since. */
   readonly conflicts?: readonly string[];
@@ -25,6 +28,7 @@ const FILES_SHOWN = 20;
 const CHECKS_SHOWN = 4; // only this many failing checks have their output included
 const LEAD_LINES = 3; // lines of context before the first failure
 
+/** What the agent should do about each rule that a change can violate. */
 const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'green-turned-red': 'Fix the code so that the check passes again. Weakening the check holds the change for review.',
   'test-failed':
@@ -76,7 +80,7 @@ export function failureText(input: FailureInput): string {
     .filter((verdict) => verdict.status !== 'green' && hasViolationFor(verdict.check, violations))
     .slice(0, CHECKS_SHOWN);
   named.forEach((verdict, i) => {
-    // The checks share the remaining space equally, and space that one does not use goes to the later ones.
+    // The checks share the remaining space equally. Space that one check does not use goes to the later checks.
     const available = Math.floor((FAILURE_MAX - byteLength(text)) / (named.length - i));
     const output = Object.hasOwn(outputs, verdict.check) ? outputs[verdict.check]! : verdict.tail;
     const outcome = verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
@@ -163,6 +167,7 @@ function truncateBytes(text: string, max: number, keep: 'start' | 'end'): string
   if (bytes.length <= limit) return fromUtf8(bytes); // the round trip replaces a split surrogate pair with U+FFFD
   let from = keep === 'start' ? 0 : bytes.length - limit;
   let end = keep === 'start' ? limit : bytes.length;
+  // Move both ends off UTF-8 continuation bytes (10xxxxxx), so that no character is split.
   while (from < end && (bytes[from]! & 0xc0) === 0x80) from++;
   while (end > from && end < bytes.length && (bytes[end]! & 0xc0) === 0x80) end--;
   return fromUtf8(bytes.subarray(from, end));

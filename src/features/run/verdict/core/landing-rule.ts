@@ -1,7 +1,10 @@
 /**
  * The landing rule: compares the check results (verdicts) of a change with those of the baseline, and returns the violations that
- * reject it. The status `green` means passed and `red` means failed. Missing or skipped tests never reject a change;
- * test-review.ts holds it for review instead. These functions run no check and never throw.
+ * reject the change. Missing or skipped tests never reject a change; test-review.ts holds it for review instead. These functions
+ * run no check and never throw.
+ *
+ * A verdict has the state of each named test in `tests`, which is null if the output names none. Its `findings` are diagnostics
+ * such as lint, compile or load errors, and `sarif` is the report of a static analysis tool (a "scanner").
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { describeResult, newResults } from './scanner-results.ts';
@@ -11,8 +14,9 @@ import { Violations } from './screening/violations.ts';
 /**
  * Returns the regressions of the candidate against the baseline.
  *
- * `unstable` lists what is flaky, meaning that it differed between two runs of the same tree: tests, as `check: test` or `test`,
- * and whole checks if they name no tests. Their failures are ignored. `mends` lists the checks that the change must improve.
+ * `unstable` lists the flaky tests and checks, whose results differed between two runs of the same tree. Their failures are
+ * ignored. A test is listed as `check: test` or just `test`. A whole check is listed by its name, if its output names no tests.
+ * `mends` lists the checks that the change must improve.
  */
 export function findRegressions(
   baseline: readonly work.CheckVerdict[],
@@ -50,6 +54,7 @@ export function testCounts({ tests, counts }: work.CheckVerdict): work.CheckVerd
   return { passed: count('pass'), failed: count('fail'), skipped: count('skip') };
 }
 
+/** Adds the violations of one check to `violations`. */
 function compare(before: work.CheckVerdict, after: work.CheckVerdict, flaky: ReadonlySet<string>, violations: Violations): void {
   const { check } = before;
   if (after.status === 'unavailable')
@@ -66,7 +71,7 @@ function compare(before: work.CheckVerdict, after: work.CheckVerdict, flaky: Rea
     return violations.add(before.status === 'green' ? 'green-turned-red' : 'check-could-not-run', failureDetail);
   if (before.tests === null || after.tests === null) compareCounts(before, after, flaky, violations);
   else compareTests(before, after, flaky, violations);
-  // If the check passes, the repository tolerates its warnings, so new ones are not violations.
+  // If the check passes, the repository tolerates its warnings, so new warnings are not violations.
   if (after.status === 'green') return;
   for (const finding of addedFindings(before, after)) violations.add('finding-added', `${check}: ${finding}`);
   // Excuse the failure if only flaky tests failed. A whole check counts as flaky only if it names no tests.
@@ -109,7 +114,7 @@ function compareCounts(
   if (is.failed > was.failed) violations.add('test-failed', `${before.check}: ${is.failed - was.failed} more tests fail`);
 }
 
-/** Returns the findings that are new. Each earlier finding accounts for one identical finding. */
+/** Returns the findings that are new. Duplicates are counted: a finding that occurred once before and twice now is new once. */
 function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
   if (before.sarif !== undefined && after.sarif !== undefined)
     return newResults(before.sarif.results, after.sarif.results).map(describeResult);

@@ -1,6 +1,6 @@
 /**
  * Determines which review reasons keep a change from landing unattended, after the `allow:` setting and a person's approval are
- * applied.
+ * applied. Throughout, `found` is what the checks reported about the change while it was queued for landing.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -8,9 +8,10 @@ import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { clip } from '../../core/record-size.ts';
 import { isDisproved } from './completion.ts';
 
-const REASONS_MAX = 30; // per source, such as a diff or a check; a record stores the reasons of several attempts
+// Listed for one diff or one check; kept small because a task's record stores the reasons of several attempts.
+const REASONS_MAX = 30;
 const DETAIL_MAX = 500;
-const APPROVED_MAX = 100; // more than one check can report; an older reason that recurs needs approval again
+const APPROVED_MAX = 100; // exceeds what one check can report; if an older reason is dropped and recurs, it needs approval again
 
 /**
  * The violation that each kind of review reason becomes when several agents compete on a task. Such tasks run unattended, so a
@@ -53,15 +54,18 @@ export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind:
 }
 
 /**
- * Returns every review reason of a change, allowed or not: those from its diff, from the reviewer agent and from its check
- * (`found`).
+ * Returns every review reason of a change, allowed or not, without duplicates. They come from screening and the reviewer agent
+ * (`attempt.review`), and from the checks (`found`). Reasons that the check results refute are left out.
  */
 export function allReviewReasons(attempt: work.AttemptRecord, found: work.LandingEntry['found']): readonly work.ReviewReason[] {
   const all = [...(attempt.review ?? []).filter((reason) => !isDisproved(reason, found)), ...(found?.review ?? [])];
   return all.filter((reason, at) => all.findIndex((other) => isSame(reason, other)) === at);
 }
 
-/** Returns the reasons that are neither allowed nor approved. A change that could not be tested is always held. */
+/**
+ * Returns the reasons that are neither allowed nor approved. A change is always held if it could not be tested because its
+ * dependencies could not be installed (`found.untested`).
+ */
 export function pendingReasons(
   run: work.RunRecord,
   task: work.TaskSpec,
@@ -85,14 +89,17 @@ export function extendApproval(
   return { by, reasons: [...earlier, ...reasons].slice(-APPROVED_MAX) };
 }
 
-/** Whether the dependencies that this change adds may be fetched from the network. */
+/**
+ * Whether the dependencies that this change adds may be fetched from the network. They may if the run has a `setup` command, if
+ * dependency changes are allowed, or if a person has approved the attempt.
+ */
 export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec | null, attempt?: work.AttemptRecord): boolean {
   return run.spec.setup !== null || isAllowed(run, task, 'dependency') || attempt?.approval !== undefined;
 }
 
 /**
- * Shortens a list of reasons to fit in a record. The omitted ones are counted by kind and hashed, so that an approval covers
- * exactly what was found.
+ * Shortens a list of reasons to fit in a record. For each kind, the omitted reasons are replaced by one reason with their count
+ * and hash, so that an approval still covers exactly what was found.
  */
 export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly work.ReviewReason[] {
   const rest = reasons.slice(REASONS_MAX);
