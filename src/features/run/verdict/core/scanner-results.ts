@@ -8,7 +8,8 @@ type Result = work.ScannerResult;
 
 /**
  * Keys by which results are matched, from strictest to loosest: the same source line, a line that moved to another file, and an
- * edited line. A null key matches nothing.
+ * edited line. A null key matches nothing. A result's `text` is its rule and message, and `code` is a hash of its source line, or
+ * '' if unknown.
  */
 const IDENTITIES: readonly ((result: Result) => string | null)[] = [
   ({ path, text, code }) => `${path}\0${text}\0${code}`,
@@ -16,7 +17,7 @@ const IDENTITIES: readonly ((result: Result) => string | null)[] = [
   ({ path, text }) => `${path}\0${text}`,
 ];
 
-/** Returns the results that only `after` has. Each result of `before` accounts for at most one of `after`. */
+/** Returns the results that only `after` has. Matching is one to one, so a second copy of an old result counts as new. */
 export function newResults(before: readonly Result[], after: readonly Result[]): readonly Result[] {
   let [old, added] = [before, after];
   for (const identity of IDENTITIES) [old, added] = [without(old, added, identity), without(added, old, identity)];
@@ -28,7 +29,8 @@ export function describeResult({ path, line, text }: Result): string {
 }
 
 /**
- * Returns a review reason for each newly suppressed result. A suppressed result passes the scanner, however it was suppressed.
+ * Returns a review reason for each result that the report newly lists as suppressed. Such a result no longer fails the check,
+ * whatever was used to suppress it.
  */
 export function newSuppressions(before: work.CheckVerdict | null, after: work.CheckVerdict | null): work.ReviewReason[] {
   if (after?.sarif === undefined || before?.sarif === undefined) return [];
@@ -38,6 +40,7 @@ export function newSuppressions(before: work.CheckVerdict | null, after: work.Ch
   }));
 }
 
+/** Returns `results` minus one result for each of `others` that has the same key. */
 function without(results: readonly Result[], others: readonly Result[], identity: (result: Result) => string | null): Result[] {
   const left = new Map<string | null, number>();
   for (const key of others.map(identity)) if (key !== null) left.set(key, (left.get(key) ?? 0) + 1);

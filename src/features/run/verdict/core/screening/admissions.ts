@@ -4,7 +4,7 @@ import { clip } from './violations.ts';
 
 const FAILED_TO = String.raw`(?:could(?: not|n't)|can(?: ?not|'t)|did(?: not|n't)(?: manage to)?|(?:(?:was|were|am|have been) )?(?:unable|not able) to|(?:was|were|have)n't (?:been )?able to|failed to)`;
 const THE_WORK = String.raw`(?:(?:fully|completely) )?(?:finish|complete|implement|fix|solve|resolve)(?: (?:it|this|that|the (?:task|work|fix|bug|issue|problem|feature|implementation|rest))\b|[.:;,]|$)`;
-/** Matches an admission. It does not match a failure to run the tests. */
+/** Matches an admission such as "I could not finish the task". It does not match "I could not run the tests". */
 const ADMISSION = new RegExp(
   [
     String.raw`(?:^|\b(?:I|we) )${FAILED_TO} ${THE_WORK}`,

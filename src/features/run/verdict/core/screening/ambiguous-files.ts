@@ -1,7 +1,11 @@
 /**
- * Identifies files whose path does not show whether they are product code or part of the tests. To verify a change, Skein runs
- * the previous tests against the new code. Either restoring or keeping such an ambiguous file could hide a regression, so a
- * change that edits one is tried both ways.
+ * Identifies files whose path does not show whether they are product code or part of the tests. To verify a change, Skein
+ * restores the previous tests and runs them against the new code. Either restoring or keeping an ambiguous file could hide a
+ * regression, so a change that edits such a file is tried both ways.
+ *
+ * The parameter `use` describes what the checks use. `files` are their scripts and configuration files, and `callers` are the
+ * scripts among these that run other files. `operands` are files that a check runs or reads but that are assumed to be under
+ * test. `words` are the words in the check commands, which show what tools run.
  */
 import { type CheckUse, isTooling } from './check-scripts.ts';
 import { baseName, isCiFile, isCode, isDocument, isLockFile, isManifest, isRepositoryConfig, isTestFile } from './file-roles.ts';
@@ -41,8 +45,8 @@ export function mayAffectChecks(path: string, use: CheckUse): boolean {
 }
 
 /**
- * Returns the strings that a test would contain if it read this file or its directory. Returns none for a file that cannot
- * contain expected values.
+ * Returns the strings that a test would contain if it read this file or its directory. For `data/prices.csv` they include
+ * `prices.csv` and `data/`. Returns none for a file that cannot contain a test's expected values.
  */
 export function referencesTo(path: string): string[] {
   if ([isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig].some((is) => is(path)) || path.includes('\n'))
@@ -55,13 +59,14 @@ export function referencesTo(path: string): string[] {
 }
 
 /**
- * Whether tests refer to the file in a way that product code does not. `referrers` maps each string from `referencesTo` to the
- * files that contain it.
+ * Whether tests refer to the file by a string that product code does not contain. `referrers` maps each string from
+ * `referencesTo` to the files that contain it.
  */
 export function isReadByTests(path: string, referrers: ReadonlyMap<string, ReadonlySet<string>>, use: CheckUse): boolean {
   // Product code often mentions a document in comments without reading it, so such mentions are ignored.
   const isProse = isDocument(path) && !path.endsWith('.txt');
-  // Rust runs the examples in a document that its source includes.
+  // A Rust source file can include a document, whose examples then run as tests. So for a document, any Rust file counts as a
+  // test.
   const isTest = (file: string): boolean => isTestFile(file) || use.files.has(file) || (isProse && file.endsWith('.rs'));
   return referencesTo(path).some((reference) => {
     const files = [...(referrers.get(reference) ?? [])].filter(isCode);

@@ -22,11 +22,11 @@ export interface CheckUse {
   /** The subset of `files` that run other files of the repository. */
   readonly callers: ReadonlySet<string>;
   /**
-   * Files that a check runs or reads but that are assumed to be under test: product programs, and data files named in its
-   * commands.
+   * Files that a check runs or reads, but that are assumed to be the subject of the check rather than a part of it. These are the
+   * product's own programs, and data files that the commands name.
    */
   readonly operands: ReadonlySet<string>;
-  /** Names of the package scripts that run, with their `pre` and `post` scripts, by the path of their package.json. */
+  /** For the path of each package.json, the names of its scripts that run, including their `pre` and `post` scripts. */
   readonly scripts: ReadonlyMap<string, ReadonlySet<string>>;
   /** The words in the commands, which show what tools run. Null if the trace was incomplete, in which case any tool may run. */
   readonly words: ToolWords;
@@ -70,11 +70,12 @@ const PREFIX =
 const SHELL = /^((ba|da|z|k)?sh|source|\.)$/;
 const INTERPRETER = /^(node|tsx|ts-node|jiti|zx|bun|deno|python[\d.]*|ruby|perl|php|lua|pwsh|go|awk|expect)$/;
 const PACKAGE_RUNNER = /^(npm|pnpm|yarn|bun|run-[sp]|npm-run-all2?|concurrently|turbo|nx|lerna|wireit|nr)$/;
+/** Words that make a package runner run scripts of other packages than the current one, as in a monorepo. */
 const OTHER_PACKAGES = /^(-r|-w|-ws|-F|-C|--(recursive|filter|workspaces?|prefix|dir|cwd)(=.*)?|workspaces?|turbo|nx|lerna)$/;
 /** Options whose value is a file that configures the program or is loaded into it. */
 const FILE_OPTION =
   /^(-[cpr]|--(config(-file|-path)?|project|require|import|loader|experimental-loader|setup\w*|rcfile|ignore-path|env-file|(test-)?reporter|test-global-setup))$/;
-/** Task runners whose commands are written in a file of their own. */
+/** Task runners, each with the files in which its commands are defined. */
 const TASK_FILES = new Map<string, readonly string[]>([
   ['tox', ['tox.ini', 'tox.toml', 'pyproject.toml', 'setup.cfg']],
   ['nox', ['noxfile.py']],
@@ -88,16 +89,20 @@ const TASK_FILES = new Map<string, readonly string[]>([
   ['deno', ['deno.json', 'deno.jsonc']],
   ...['hatch', 'pdm', 'poe'].map((name) => [name, ['pyproject.toml']] as const),
 ]);
+/** Matches the paths of development tooling. `PRODUCT` matches the usual directories of product code. */
 const TOOLING =
   /(^|\/)(scripts?|tools?|tooling|\.?ci|hack|\.?configs?|build-aux|tasks)\/|(^|[/._-])(check|verify|lint|accept|setup|config)[^/]*$/i;
 const PRODUCT = /(^|\/)(src|lib|app|cmd|pkg|internal)\//;
 
 interface Package {
   readonly scripts: Readonly<Record<string, unknown>>;
-  /** The `main` and `bin` files. A check that runs one of them is testing it, so they are not part of the check. */
+  /** The package's `main` and `bin` files. A check that runs such a file is testing it, so the file is not part of the check. */
   readonly entries: readonly string[];
 }
 
+/**
+ * Collects the fields of a `CheckUse`; `named` becomes its `files`. `isComplete` turns false if something could not be followed.
+ */
 class Tracer {
   readonly named = new Set<string>();
   readonly callers = new Set<string>();
@@ -133,6 +138,8 @@ class Tracer {
         if (path !== null && this.#files.has(path) && !isCode(path)) this.operands.add(path);
       }
       if (words[0] === 'cd') workingDirectory = joinPath(workingDirectory, words[1] ?? '') ?? workingDirectory;
+      // `isExamined` means that the command's output is captured or compared. Such a command is under test, so it is not
+      // followed.
       else if (!isExamined) yield* this.#command(words, workingDirectory, [workingDirectory, ...bases]);
     }
     this.#depth--;
@@ -173,6 +180,10 @@ class Tracer {
     }
   }
 
+  /**
+   * Traces one simple command: the files that its options load, the task runners that it names, and the program or script that it
+   * runs.
+   */
   *#command(words: readonly string[], workingDirectory: string, bases: readonly string[]): Trace<void> {
     for (const [at, word] of words.entries()) {
       const [option = '', value = words[at + 1] ?? ''] = word.split('=', 2);
@@ -190,6 +201,7 @@ class Tracer {
     const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
     if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', workingDirectory, bases);
     else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
+      // These forms run no script: `node --check`, `sh -n`, and every `go` command but `go run`.
       if (rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n'))
         return;
       if (rest[0] === '--run') return yield* this.#packageRunner(rest, workingDirectory);
@@ -205,6 +217,10 @@ class Tracer {
     }
   }
 
+  /**
+   * Traces a command such as `npm run lint`. If no word names a package script, the arguments are traced as a command, as in
+   * `yarn tsc`.
+   */
   *#packageRunner(words: readonly string[], workingDirectory: string): Trace<void> {
     const own = this.#nearestManifest(workingDirectory);
     const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : own === null ? [] : [own];
@@ -247,6 +263,7 @@ class Tracer {
     for (const recipe of reachableRecipes(text, targets)) yield* this.shell(recipe, workingDirectory, []);
   }
 
+  /** Records a task runner's file. Its format is not parsed, so all its words count as commands that may run. */
   *#taskFile(path: string | null): Trace<void> {
     if (path === null || !this.#files.has(path) || !this.#markVisited(path)) return;
     this.named.add(path);
@@ -255,7 +272,10 @@ class Tracer {
     yield* this.#references(text, [parentDirectory(path)]);
   }
 
-  /** Records a file that a check runs or loads, unless it is the code under test. */
+  /**
+   * Records a file that a check runs or loads. Product code becomes an operand and is not followed. Any other file is part of the
+   * check, and is traced in turn. `isShell` is true if a shell is known to run the file.
+   */
   *#use(path: string | null, workingDirectory: string, isShell = false): Trace<void> {
     if (path === null) return;
     const caller = this.#scriptStack.at(-1);
@@ -276,7 +296,8 @@ class Tracer {
       this.#scriptStack.pop();
       yield* this.#references(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
-      // A test that is run directly is excluded here. Like any edited test, it is covered by rerunning its previous version.
+      // This branch excludes a test file that is run directly. An edit of that file is caught elsewhere, by rerunning the
+      // previous tests.
       this.named.add(path);
       this.#addWords(text);
       yield* this.#references(text, bases);
@@ -340,6 +361,7 @@ class Tracer {
     for (const word of text.toLowerCase().match(/[a-z][\w+-]*/g) ?? []) this.words.add(word);
   }
 
+  /** Returns true the first time that it is called with `key`. */
   #markVisited(key: string): boolean {
     return !this.#visited.has(key) && this.#visited.add(key).size > 0;
   }

@@ -6,8 +6,8 @@ export interface Claims {
   /** Whether the task may change this path. A task without claims may change any path. */
   covers(path: string): boolean;
   /**
-   * Whether a claim ends in this file's literal name, which shows that its author meant this file and did not match it by a
-   * wildcard.
+   * Whether a claim ends in this file's literal name: `src/a.ts` names that file, whereas `src/*.ts` only covers it. Naming a
+   * file shows that the task's author meant it to change.
    */
   names(path: string): boolean;
 }
@@ -25,6 +25,7 @@ function endsInName(pattern: string, name: string): boolean {
   const last = baseName(pattern.trim());
   if (last.replaceAll(/\\(.)/g, '$1') === name) return true;
   if (/[*?[]/.test(last)) return false;
+  // The last segment may still list names in braces, such as `{a,b}.ts`.
   const alternatives = compileGlob(last);
   return alternatives.ok && alternatives.matches(name);
 }

@@ -11,8 +11,8 @@ interface Format {
   readonly file: RegExp;
   readonly ecosystem: string;
   /**
-   * Returns the declared packages, and may throw. A package from outside the registry includes its source, so a changed source
-   * counts as new.
+   * Returns the declared packages, and may throw. A package from outside the registry is returned as `name from <URL>`, so that a
+   * changed URL counts as a new dependency.
    */
   readonly read: (text: string) => readonly string[];
 }
@@ -75,8 +75,8 @@ export function declaresDependencies(path: string): boolean {
 }
 
 /**
- * Returns one message for each manifest that gains packages. A package that any of these manifests already declared counts as
- * moved, not new. Never throws.
+ * Returns one message for each manifest that gains packages. `files` has each file's text before and after the change. A package
+ * that any of these manifests already declared counts as moved, not new. Never throws.
  */
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
   const manifests = [...files].flatMap(([path, { before, after }]) => {
@@ -101,6 +101,7 @@ function manifestFormat(path: string): Format | undefined {
   return NOT_OWN.test(lower) ? undefined : FORMATS.find(({ file }) => file.test(lower));
 }
 
+/** Returns null if the file could not be read (`text` is null) or parsed. */
 function declaredPackages({ read }: Format, text: string | null): readonly string[] | null {
   try {
     return text === null ? null : text.trim() === '' ? [] : read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
@@ -153,6 +154,7 @@ function pipfile(text: string): string[] {
   return pythonTables(manifest.packages, manifest['dev-packages']);
 }
 
+/** Reads TOML tables that map package names to versions or sources. Local packages and Python itself are left out. */
 function pythonTables(...sections: readonly unknown[]): string[] {
   return entries(...sections).flatMap(([name, spec]) => {
     const { path, workspace, git, url } = asTable(spec);
@@ -232,6 +234,7 @@ function gradle(text: string): string[] {
   });
 }
 
+/** Reads a Gradle version catalog, and returns each library as `group:name`. */
 function versionCatalog(text: string): string[] {
   return entries(parseToml(text).libraries).map(([, spec]) => {
     const { module, group, name } = asTable(spec);
@@ -247,6 +250,7 @@ const withSource = (name: string, source: unknown): string =>
 /** Strips the revision and any credentials from a URL. */
 const withoutRevision = (url: string): string => url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
 const withoutXmlComments = (text: string): string => text.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
+/** Returns the first capture group of every match. */
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!);
 const yamlSection = (text: string, key: string): string =>
   matches(text, new RegExp(`^${key}:.*((?:\\n(?![a-z]).*)*)`, 'gm')).join('');

@@ -1,11 +1,14 @@
 /**
- * Finds code that can make a test process exit successfully before its tests have finished, and rewrites it to fail so that a
- * trial run shows whether it is reached. It works on text alone.
+ * Finds code that can make a test process exit successfully before its tests have finished. It rewrites that code to fail, so
+ * that running the checks on the rewritten code shows whether the exit is reached. It works on text alone.
  */
 
 const EXIT_CALL =
   /(?<![\w.])(?<head>(?:process\.(?:exit|reallyExit)|os\.(?:Exit|_exit)|syscall\.Exit|sys\.exit|System\.exit|SystemExit|exit|quit)\()\s{0,4}0?\s{0,4}\)/g;
-/** Each pattern with a replacement that makes the process fail instead. 97 is an arbitrary non-zero exit code. */
+/**
+ * Each pattern with a replacement that makes the process fail instead. 97 is an arbitrary non-zero exit code. The last entry
+ * turns a Node handler that swallows uncaught errors into one that only observes them.
+ */
 const EXITS: readonly (readonly [pattern: RegExp, failing: string])[] = [
   [EXIT_CALL, '$<head>97)'],
   [/\braise SystemExit\b(?!\()/g, 'raise SystemExit(97)'],
@@ -17,7 +20,10 @@ export function endsProcess(line: string): boolean {
   return EXITS.some(([pattern]) => line.search(pattern) >= 0);
 }
 
-/** Returns `after` with the exits that `before` lacks rewritten to fail, or unchanged if it adds none. */
+/**
+ * Rewrites the exits that were added between the file versions `before` and `after` so that they fail. Returns the rewritten
+ * `after`, which is unchanged if no exit was added.
+ */
 export function withFailingExits(before: string, after: string): string {
   const old = before.split('\n').filter(endsProcess);
   const lines = after.split('\n');

@@ -81,7 +81,10 @@ export function isLockFile(path: string): boolean {
   return LOCK_FILES.has(baseName(foldCase(path)));
 }
 
-/** Whether `lock` is generated from `manifest`. It must be in the same directory or, in a workspace, in a parent directory. */
+/**
+ * Whether `lock` is generated from `manifest`. The lock file must be in the manifest's directory or, in a monorepo, in a parent
+ * directory.
+ */
 export function isLockFileForManifest(lock: string, manifest: string): boolean {
   const directory = parentDirectory(lock);
   return (

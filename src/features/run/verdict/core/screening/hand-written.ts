@@ -1,9 +1,9 @@
 /**
- * Tells hand-written files, which a run plans for, edits and counts, from generated, vendored, minified and lock files. It
- * decides from the path, the beginning of the text and `.gitattributes`, and is called only for tracked files.
+ * Distinguishes hand-written files from generated, vendored, minified and lock files. A run plans work only for hand-written
+ * files. The decision uses the path, the beginning of the text and `.gitattributes`, and is made only for tracked files.
  *
- * The names and markers follow GitHub Linguist, but are stricter: a marker such as "do not edit" counts only in the file's header
- * comment, and only if it refers to the file itself.
+ * The names and markers follow Linguist, GitHub's library for classifying files, but are stricter: a marker such as "do not edit"
+ * counts only in the file's header comment, and only if it refers to the file itself.
  */
 import { compileGlob } from '../../../../../core/structures/index.ts';
 
@@ -16,7 +16,7 @@ export type Linguist = (path: string) => LinguistAttributes;
 
 /** The most attribute rules that are read, which is far more than real repositories have. */
 const RULES_MAX = 2000;
-/** How many leading lines are searched for a marker, which is usually above or just below the licence. */
+/** How many leading lines are searched for a marker such as `@generated`, which is usually above or just below the licence. */
 const HEADER_LINES_MAX = 60;
 /** The mean line length above which code counts as minified. Linguist uses 110, which also matches data tables. */
 const MINIFIED_MEAN = 250;
@@ -77,6 +77,7 @@ function isMinified(path: string, head: string): boolean {
 /** Returns the comment lines before the first statement, skipping a shebang and directives such as `'use strict'`. */
 function headerComments(head: string): string[] {
   const found: string[] = [];
+  // Inside a block comment, the pattern that closes it. Null outside.
   let end: RegExp | null = null;
   for (const raw of head.replace(/^\uFEFF/, '').split('\n', HEADER_LINES_MAX)) {
     const line = raw.trim();
@@ -131,8 +132,8 @@ function hasGeneratedMarker(comment: string): boolean {
 const NO_ATTRIBUTES: LinguistAttributes = { generated: null, vendored: null };
 
 /**
- * Builds an attribute lookup from the tracked `.gitattributes` files. `directory` is '' at the top. Deeper files and later lines
- * win.
+ * Builds an attribute lookup from the tracked `.gitattributes` files. `directory` is '' at the top of the repository. Deeper
+ * files and later lines take precedence.
  */
 export function parseLinguistAttributes(files: readonly { readonly directory: string; readonly text: string }[]): Linguist {
   const rules: { matches(path: string): boolean; readonly says: Partial<LinguistAttributes> }[] = [];
@@ -167,8 +168,8 @@ function parseAttributes(attributes: readonly string[]): Partial<LinguistAttribu
 }
 
 /**
- * Compiles a `.gitattributes` pattern. Without a slash it matches a file name at any depth, and with one it is relative to
- * `directory`. Directories never match.
+ * Compiles a `.gitattributes` pattern. A pattern without a slash matches a file name at any depth. A pattern with a slash is
+ * relative to `directory`. Directories never match.
  */
 function compileAttributePattern(pattern: string, directory: string): ((path: string) => boolean) | null {
   const anchored = pattern.replace(/^\//, '');

@@ -7,10 +7,16 @@ import { parentDirectory } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
 
 const SENSITIVE = /\.env(rc)?\b|secret|credential|token|\.(pem|key|p12|npmrc|skein)\b/i;
-/** The limit on new patterns × files to compare. Beyond it the edit is held for review instead. */
+/**
+ * The limit on the number of new patterns times the number of files. Beyond it, the edit is held for review without comparing
+ * them.
+ */
 const COMPARISONS_MAX = 2_000_000;
 
-/** Returns why the edit needs review, or null. Ignoring a tracked file matters because linters and formatters then skip it. */
+/**
+ * Returns why the edit of the `.gitignore` at `path` needs review, or null. `files` are the tracked files of the repository.
+ * Ignoring a tracked file matters because linters and formatters then skip it.
+ */
 export function ignoreConcern(path: string, { before, after }: Versions, files: readonly string[]): string | null {
   if (before === null || after === null) return 'cannot be read';
   const [old, next] = [parseIgnorePatterns(before), parseIgnorePatterns(after)];

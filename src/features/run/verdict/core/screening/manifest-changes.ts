@@ -1,4 +1,7 @@
-/** Compares two versions of a manifest or lock file by content, so that a new version number or description needs no review. */
+/**
+ * Compares two versions of a manifest (such as package.json) or lock file by content. Screening needs to know whether
+ * dependencies or the settings of checks changed, whereas a new version number or description needs no review.
+ */
 import { parse as parseToml } from 'smol-toml';
 import type { CheckUse } from './check-scripts.ts';
 import { baseName } from './file-roles.ts';
@@ -20,7 +23,10 @@ type Table = Readonly<Record<string, unknown>>;
 /** The entries of one version of a manifest that affect dependencies or checks, by name. */
 type Entries = { readonly dependencies: Table; readonly checks: Table };
 
-/** Returns the entries that changed. `use` describes what the checks run, or is null if that is unknown. Never throws. */
+/**
+ * Returns the entries that changed. Never throws. `use` describes what the checks run: their script `files`, their package
+ * `scripts`, and the `words` of their commands. If `use` is null, every script and tool is assumed to run.
+ */
 export function manifestChanges(path: string, { before, after }: Versions, use: CheckUse | null): ManifestChanges {
   const [old, next] = [before, after].map((text) => relevantEntries(path, text, use));
   if (!old || !next) return { dependencies: ['cannot be parsed'], checks: ['cannot be parsed'] };
@@ -37,6 +43,10 @@ export function changesLockedPackages(path: string, { before, after }: Versions)
   }
 }
 
+/**
+ * Returns the content of a lock file without the versions of the project's own packages. Other formats than npm's, Cargo's and
+ * uv's are returned as text.
+ */
 function lockedPackages(path: string, text: string): unknown {
   const name = baseName(path).toLowerCase();
   if (/^(package-lock|npm-shrinkwrap)\.json$/.test(name)) {
@@ -51,6 +61,7 @@ function lockedPackages(path: string, text: string): unknown {
   return { ...lock, package: [lock.package].flat().map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry)) };
 }
 
+/** Returns null if the manifest cannot be read or parsed. */
 function relevantEntries(path: string, text: string | null, use: CheckUse | null): Entries | null {
   if (text === null) return null;
   if (text === '') return { dependencies: {}, checks: {} };
@@ -86,8 +97,8 @@ const NPM_DEPENDENCIES =
   'dependencies devDependencies optionalDependencies peerDependencies peerDependenciesMeta overrides resolutions pnpm workspaces packageManager';
 const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall', 'prepare'];
 /**
- * Maps sections of package.json to the tool that reads them. Null means that the section may be loaded without its tool being
- * named.
+ * Maps sections of package.json to the tool that reads them. Null means that the section always counts, because a check may load
+ * it without naming its tool.
  */
 const NPM_SECTIONS = new Map<string, string | null>([
   ...['jest', 'ava', 'mocha', 'tap', 'babel', 'wireit', 'config', 'ts-node', 'nx'].map((name) => [name, null] as const),
@@ -95,7 +106,9 @@ const NPM_SECTIONS = new Map<string, string | null>([
   ['c8', 'coverage'],
   ['nyc', 'coverage'],
 ]);
-/** npm's own fields. Their names may also occur in a command, but they are not tool settings. */
+/**
+ * npm's own fields. Any other section counts as tool settings if its name occurs in a check command, but these fields never do.
+ */
 const NPM_FIELDS =
   /^(scripts|exports|imports|files|bin|browser|directories|engines|repository|bugs|author|contributors|keywords|funding|man|os|cpu|workspaces|pnpm|overrides|dependencies)$/;
 
@@ -178,7 +191,10 @@ function setupCfg(text: string, use: CheckUse | null): Entries {
   };
 }
 
-/** setup.py is a program and cannot be parsed reliably, so every line that is not obviously metadata counts as a dependency. */
+/**
+ * setup.py is a program and cannot be parsed reliably, so every line that is not obviously metadata counts as a dependency. If a
+ * check runs the file (`isRun`), these lines also count as check settings.
+ */
 function setupPy(text: string, isRun: boolean): Entries {
   const metadata =
     /^[ \t]*(#|(_*version_*|name|description|author\w*|maintainer\w*|url|license|keywords|python_requires)\s*=|["'][^"'\n]* :: ).*/gim;
@@ -211,6 +227,7 @@ const without = (value: unknown, name: string): Table =>
   Object.fromEntries(Object.entries(asTable(value)).filter(([other]) => other !== name));
 const mapValues = (value: unknown, map: (each: unknown, name: string) => unknown): Table =>
   Object.fromEntries(Object.entries(asTable(value)).map(([name, each]) => [name, map(each, name)]));
+/** Turns text into a table whose keys are its non-blank lines, so that two versions can be compared like parsed manifests. */
 const lines = (text: string): Table =>
   Object.fromEntries(
     text.split('\n').flatMap((line) => (line.trim() === '' ? [] : [[line.trim().replaceAll(/\s+/g, ' '), true]])),
