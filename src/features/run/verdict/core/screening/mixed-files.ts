@@ -6,10 +6,14 @@
 import { baseName } from './file-roles.ts';
 import { withRustTests } from './rust-tests.ts';
 
+/** Combines two versions of one kind of file. */
 export interface Mixer {
   /** What the file has besides code: `settings` for scripts and tool settings in a manifest, or `tests` for inline tests. */
   readonly holds: 'settings' | 'tests';
-  /** Returns `code` with the tests or settings of `other`, or unchanged if they are the same. */
+  /**
+   * `code` and `other` are the texts of two versions of the file. Returns `code` with its tests or settings replaced by those of
+   * `other`, or unchanged if they are the same.
+   */
   mix(code: string, other: string): string;
 }
 
@@ -51,7 +55,7 @@ function parseJsonObject(text: string): Record<string, unknown> | null {
 const SETTINGS_SECTION =
   /^\[\[?(?:tool[.:](?:pytest|mypy|ruff|coverage|pyright|black|isort|pylint|flake8|tox|poe|pdm\.scripts|hatch\.envs)|flake8|mypy|coverage|isort|pycodestyle|tox|testenv|test(?=\]\])|(?:workspace\.)?lints|profile\.(?:test|dev))\b/;
 
-/** Takes the settings sections of a TOML or INI file from `other`, identified by their headers. */
+/** Replaces the sections of a TOML or INI file that `SETTINGS_SECTION` matches with those of `other`. */
 function withSections(code: string, other: string): string {
   const selectSections = (text: string, settings: boolean): string =>
     text
@@ -65,7 +69,10 @@ function withSections(code: string, other: string): string {
   return rest === selectSections(other, false) ? other : `${rest}\n${settings}`;
 }
 
-/** Appends the doctests that only `other` has as entries of `__test__`, which doctest runs with the module's names in scope. */
+/**
+ * Appends the Python doctests that only `other` has. They become entries of the module's `__test__` dictionary, which doctest
+ * runs with the module's names in scope.
+ */
 function withDoctests(code: string, other: string): string {
   const changed = (other.match(/[rRuU]?("""|''')[^]*?\1/g) ?? []).filter((text) => text.includes('>>> ') && !code.includes(text));
   if (changed.length === 0) return code;

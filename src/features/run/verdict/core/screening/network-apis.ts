@@ -7,13 +7,13 @@ import type { Syntax } from './source-views.ts';
 export interface Language {
   readonly syntax: Syntax;
   /**
-   * Returns patterns to match against code whose strings are blanked. `text` still has its strings, and is used to find the names
-   * under which the file imports a client.
+   * Returns the patterns to match against the file's code after the content of its strings has been blanked out. The argument
+   * `text` still has its strings, and is used to find the names under which the file imports a network client.
    */
   readonly calls: (text: string) => readonly RegExp[];
   /**
-   * Patterns to match against code with its strings. In both kinds of pattern, the first capture group, if any, is the name to
-   * report.
+   * Patterns to match against the code with its strings intact. Here and in `calls`, the first capture group, if any, is the API
+   * name to report.
    */
   readonly inStrings: readonly RegExp[];
 }
@@ -45,6 +45,8 @@ const JS_IMPORT = pattern(
 const JAVASCRIPT: Language = {
   syntax: 'javascript',
   calls: (text) => {
+    // Start with the usual names of clients, and add the names that this file's imports give them. `objects` are called through a
+    // method, as in `http.get()`, and `functions` are called directly.
     const objects = ['https?', 'http2', 'net', 'tls', 'dgram', 'axios', 'got', 'ky', 'superagent', 'undici'];
     const functions = ['fetch', 'axios'];
     for (const [, clause = '', module = ''] of text.matchAll(JS_IMPORT)) {
@@ -84,7 +86,8 @@ const PYTHON: Language = {
 };
 
 /**
- * Matches where a command can begin: at a line, a Make recipe or a YAML or Dockerfile step, or after an operator or a wrapper.
+ * Matches where a shell command can begin: at the start of a line, a Make recipe, or a YAML or Dockerfile step, or after an
+ * operator or a wrapper such as `sudo`.
  */
 const COMMAND_START = String.raw`(?<=(?:(?<![^;&|\s][ \t]{0,8}\\\r?\n)^|[;&|(\x60!{]|\b(?:run|script|command):|\b(?:RUN|if|then|else|do|while|until|sudo|exec|time|xargs|env|timeout \d{1,6}s?)[ \t])[ \t]{0,80}(?:[@-][ \t]?)?(?:\w{1,40}=\S{0,200} ){0,3}(?:/usr/bin/)?)`;
 const PROGRAMS = String.raw`curl|wget|nc|ncat|netcat|socat|telnet|ssh|scp|s?ftp|git (?:clone|ls-remote)|Invoke-(?:WebRequest|RestMethod)|iwr|irm`;
@@ -182,7 +185,10 @@ export function detectLanguage(path: string, content: string): Language | null {
   return LANGUAGES.find(([file]) => file.test(lower))?.[1] ?? byShebang;
 }
 
-/** Returns the local names of the members that `wanted` matches in an import list such as `get, request as send`. */
+/**
+ * Returns the local names of the imported members that match the pattern `wanted`. For the import list `get, request as send`,
+ * these may be `get` and `send`.
+ */
 function boundNames(list: string, wanted: string): string[] {
   const member = new RegExp(String.raw`^(${wanted})(?:(?: as |: ?)(\w+))?$`);
   return list.split(',').flatMap((item) => {

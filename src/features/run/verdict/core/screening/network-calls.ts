@@ -5,6 +5,7 @@ import { type Language, detectLanguage } from './network-apis.ts';
 import { sourceViews } from './source-views.ts';
 import { clip } from './violations.ts';
 
+/** One network call. `api` is the name of the function or program, and `source` is the text of its line. */
 interface Call {
   readonly path: string;
   readonly line: number;
@@ -14,7 +15,10 @@ interface Call {
   readonly source: string;
 }
 
-/** A prefilter: nearly every line with a call or its address matches it. A file is read only if a changed line does. */
+/**
+ * A prefilter that matches nearly every line with a network call or an address. A file is searched only if one of its changed
+ * lines matches.
+ */
 const HINT =
   /fetch|http|socket|request|url|curl|wget|axios|\bgot\b|\bky\b|superagent|undici|beacon|eventsource|reqwest|ureq|faraday|client|guzzle|smtp|ftp|telnet|grpc|tcp|udp|dial|connect|download|retrofit|resttemplate|getaddrinfo|fsockopen|paramiko|invoke-|\bgit\b|\b(?:nc|ncat|netcat|socat|ssh|scp|rsync|iwr|irm|dio)\b|\b(?:get|post|put|patch|delete|head)\s*\(/i;
 const HOST =
@@ -35,7 +39,8 @@ export function mayCallNetwork(path: string, line: string): boolean {
 export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] {
   const calls = (side: keyof Versions): Call[] => [...files].flatMap(([path, versions]) => callsIn(path, versions[side] ?? ''));
   let [old, added] = [calls('before'), calls('after')];
-  // A call is not new if the same line was in any file (moved), or the same API and host were in the same file (edited).
+  // Cancel out old and new calls in two passes. A call was only moved if the same line was in any file before. A call was only
+  // edited if the same API and host were in the same file before.
   for (const key of [
     ({ source, host }: Call): string => `${host} ${source.replaceAll(/\s+/g, '')}`,
     ({ path, api, host }: Call): string => `${path} ${api} ${host}`,
@@ -53,6 +58,7 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
 function callsIn(path: string, content: string): Call[] {
   const language = detectLanguage(path, content);
   if (language === null || content.length > SOURCE_CHARS_MAX || /(^|\/)(fixtures?|testdata)\//.test(path)) return [];
+  // `text` is the source with comments blanked out, and `code` has the strings blanked out too. Both keep the original offsets.
   const { text, code } = sourceViews(content, language.syntax);
   const found = [
     ...language.calls(text).flatMap((pattern) => [...code.matchAll(pattern)]),
@@ -60,6 +66,7 @@ function callsIn(path: string, content: string): Call[] {
   ].toSorted((a, b) => a.index - b.index);
   const inTests = isTestFile(path) || isTestData(path);
   const calls: Call[] = [];
+  // The number and the starting offset of the current line.
   let [line, start] = [1, 0];
   for (const match of found) {
     const index = match.index + match[0].length - match[0].trimStart().length;
@@ -87,6 +94,7 @@ function endOfCall(code: string, start: number, { syntax }: Language): number {
   return limit;
 }
 
+/** Returns `calls` minus one call for each of `others` that has the same key. */
 function without(calls: readonly Call[], others: readonly Call[], key: (call: Call) => string): Call[] {
   const left = new Map<string, number>();
   for (const each of others.map(key)) left.set(each, (left.get(each) ?? 0) + 1);

@@ -26,6 +26,7 @@ export interface NewCode {
 const LINE_MAX = 500;
 const NOT_SHIPPED =
   /^(scripts?|tools?|hack)\/|(^|\/)(bench(marks?|es)?|examples?|docs?|vendor|node_modules)\/|(^|\/)build\.rs$|\.(d\.ts|pyi)$|\.config\.\w+$/;
+/** Matches the start of a function, and captures its name: after a keyword, as an arrow function, or as a method. */
 const FUNCTION =
   /\b(?:def|fn|fun|function\*?|func(?: \([^)]*\))?) (\w+)|\b(?:const|let) (\w+) = (?:async )?\(.*=>|^\s*(?:[\w<>[\],.?]+ )*(?!(?:if|for|while|switch|catch)\b)(\w+)\([^;]*\)[^;()]*\{\s*$/;
 /** How many lines are searched backwards for the start of a function. */
@@ -70,7 +71,7 @@ export function splitSourceLines(text: string): string[] {
   return text.split('\n').map((line) => (line.length > LINE_MAX ? '' : line.trimEnd()));
 }
 
-/** Returns the index of the nearest line with code before (`step` -1) or after (`step` 1) this one, or -1 if there is none. */
+/** Returns the index of the nearest line with code before (`step` -1) or after (`step` 1) line `at`, or -1 if there is none. */
 export function adjacentCodeLine({ code }: NewCode, at: number, step: 1 | -1): number {
   for (let other = at + step; other >= 0 && other < code.length; other += step) if (code[other] !== '') return other;
   return -1;

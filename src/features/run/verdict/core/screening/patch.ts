@@ -40,6 +40,7 @@ export function readPatch(text: string): Patch {
   const removed: RemovedLine[] = [];
   let path = '';
   let from = '';
+  // How many lines of the old and the new file remain in the current hunk.
   let oldLeft = 0;
   let newLeft = 0;
   let number = 0;
@@ -83,6 +84,7 @@ export function readPatch(text: string): Patch {
     } else if (header.startsWith('rename to ') || header.startsWith('copy to ')) {
       path = unquote(header.slice(header.indexOf(' to ') + 4));
       paths.add(path);
+    // Git's mode 120000 is a symbolic link, and 160000 is a submodule.
     } else if (/^(new file mode|new mode|index \S+) (120000|160000)$/.test(header)) links.add(path);
   }
   return { paths: [...paths], added, removed, links: [...links], renamedFrom };
@@ -98,8 +100,8 @@ function* lines(text: string): Generator<string> {
 }
 
 /**
- * Extracts `x` from `a/x b/x`, even if it contains spaces. Returns null if the names differ, as in a rename, whose later header
- * lines have them.
+ * Extracts `x` from `a/x b/x`, even if it contains spaces. Returns null if the two names differ, as in a rename. The names are
+ * then read from later header lines.
  */
 function parseUnchangedPath(both: string): string | null {
   const half = (both.length - 1) / 2;

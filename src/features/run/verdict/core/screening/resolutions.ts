@@ -5,10 +5,14 @@
 
 export type Side = 'ours' | 'theirs';
 
+/** How many lines around a conflict are used to find its place in the resolved text. */
 const CONTEXT_LINES = 2;
 const EDGE = '\0'; // sentinel line for the start and the end of a file
 
-/** The lines of each side. Outside a conflict both sides share the same array. */
+/**
+ * One conflict, with the lines of each side, or one line outside any conflict. In the second case `ours` and `theirs` are the
+ * same array, so `ours !== theirs` identifies a conflict.
+ */
 type Part = Readonly<Record<Side, string[]>>;
 
 /** A file with conflict markers. `labels` are the texts that follow the opening and the closing marker. */
@@ -56,8 +60,8 @@ export class ConflictedText {
   }
 
   /**
-   * Returns the side that `result` keeps verbatim in some conflict while discarding the other side's edits, or null if there is
-   * none.
+   * Detects a conflict that was resolved by taking one side verbatim and discarding the other side's edits. Returns the side that
+   * `result` took in the first such conflict, or null if there is none.
    */
   onlySide(result: string): Side | null {
     const whole = joined([EDGE, ...significantLines(result), EDGE]);
@@ -71,6 +75,7 @@ export class ConflictedText {
       const after = shared(this.#parts.slice(at + 1, at + 1 + CONTEXT_LINES));
       for (const [side, other] of [['ours', part.theirs] as const, ['theirs', part.ours] as const]) {
         const kept = new Set(part[side]);
+        // If this side already contains the other side's lines, then taking it discards nothing.
         const includesOther = other.length > 0 ? other.every((line) => kept.has(line)) : kept.size === 0;
         if (!includesOther && whole.includes(joined([...before, ...part[side], ...after]))) return side;
       }

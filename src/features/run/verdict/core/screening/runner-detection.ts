@@ -7,7 +7,10 @@ import { describeLine, adjacentCodeLine, type NewCode } from './new-code.ts';
 const RUNNERS = 'pytest|unittest|nose2?|jest|vitest|mocha|jasmine|junit|testng|surefire';
 const STRING_ABOUT_TESTS = new RegExp(String.raw`["'\`/][^"'\`]*(${RUNNERS}|(?<![a-z])(test|spec)|Test)`);
 
-/** Pairs of a file pattern and a line pattern. Lines are matched without comments but with their strings. */
+/**
+ * Ways to detect a test runner, as pairs of a pattern for the file's path and a pattern for a line. Lines are matched without
+ * comments but with their strings.
+ */
 const DETECTIONS: readonly (readonly [file: RegExp, line: RegExp])[] = [
   [
     /./,
@@ -27,6 +30,10 @@ const READS_CALLERS =
 /** Code that reads the call stack counts as a detection if a string about tests occurs within this many lines. */
 const CALLER_LINES = 5;
 
+/**
+ * Returns one message for each added line that detects a test runner. `file.added` has the indexes of the added lines,
+ * `file.text` has all lines without comments, and `file.code` has them without strings too.
+ */
 export function runnerDetections(file: NewCode): string[] {
   const patterns = DETECTIONS.flatMap(([path, line]) => (path.test(file.path) ? line : []));
   return file.added.flatMap((at) => {

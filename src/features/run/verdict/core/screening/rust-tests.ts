@@ -11,8 +11,9 @@ export function withRustTests(code: string, other: string): string {
   const [ours, theirs] = [parseOutline(code), parseOutline(other)];
   const same = testsFingerprint(ours) === testsFingerprint(theirs);
   const examples = new Set(findDocExamples(code).map(({ text }) => text));
-  // A documentation example compiles as its own crate, so it can be attached to a dummy struct. The struct's name ends in that of
-  // the original item, so that a filter on test names still selects it.
+  // Append the documentation examples that only `other` has. An example compiles as its own crate, so it can be attached to a
+  // dummy struct. The struct's name ends with the name of the item that the example documented, so that a filter on test names
+  // still selects the example.
   const moved = findDocExamples(other)
     .filter(({ text }) => !examples.has(text))
     .map(
@@ -39,6 +40,7 @@ interface TestItem {
   readonly text: string;
 }
 
+/** The test items of a file, and the places where further items can be inserted. */
 interface Outline {
   readonly items: TestItem[];
   /** The offset at which each module's body ends, by module path. */
@@ -48,8 +50,9 @@ interface Outline {
 const testsFingerprint = ({ items }: Outline): string => items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
 
 /**
- * Replaces the test items of `ours` with those of `theirs`. An item with a counterpart takes its position, because macros must be
- * declared before they are used.
+ * Replaces the test items in `code`, whose outline is `ours`, with the items of `theirs`. A new item takes the position of the
+ * old item with the same declaration, because macros must be declared before they are used. The other new items go at the end of
+ * their module.
  */
 function replaceTestItems(code: string, ours: Outline, theirs: Outline): string {
   const left = [...theirs.items];
@@ -76,6 +79,7 @@ const ENDS_AT_SEMICOLON = /^(?:pub(?:\([^)]*\))?\s+)?(?:use|static|type|const(?!
 /** Bounds the recursion. Real files nest modules two or three deep. */
 const MODULE_DEPTH_MAX = 32;
 
+/** Walks through the items of the file, descends into inline modules, and collects the items that have a test attribute. */
 function parseOutline(text: string): Outline {
   const bare = withoutLiterals(text);
   const outline: Outline = { items: [], ends: new Map() };
@@ -88,7 +92,7 @@ function parseOutline(text: string): Outline {
         start = itemEnd(bare, first, to, ']');
         continue;
       }
-      // Comments before an item belong to it, except those that document the module.
+      // Comments before an item belong to the item, except `//!` comments, which document the enclosing module.
       const inner = text.slice(start, first).lastIndexOf('//!');
       if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
       let body = first;
@@ -134,6 +138,7 @@ export function withoutLiterals(text: string): string {
   let result = '';
   for (let match = literal.exec(text); match !== null; match = literal.exec(text)) {
     let end = literal.lastIndex;
+    // A raw string such as `r#"..."#` ends at a quote with the same number of `#`.
     if (match[1] !== undefined) {
       const close = text.indexOf(`"${match[1]}`, end);
       end = close < 0 ? text.length : close + 1 + match[1].length;
@@ -165,6 +170,7 @@ interface Example {
 /** Returns the fenced code blocks in documentation comments that rustdoc compiles, including their fences. */
 function findDocExamples(text: string): Example[] {
   const examples: Example[] = [];
+  // The lines of the code block that is being read, or null outside a code block.
   let open: string[] | null = null;
   let inBlock = false;
   for (const line of text.split(/\r?\n/)) {

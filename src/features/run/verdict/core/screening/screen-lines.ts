@@ -1,4 +1,7 @@
-/** Screens the lines that a diff adds and removes: conflict markers, suppressions, skips, and code that ends a test run early. */
+/**
+ * Screens the lines that a diff adds and removes, for conflict markers, lint suppressions, test skips, and code that ends a test
+ * run early. A violation rejects the change, and a review reason holds it for a person.
+ */
 import type { Claims } from './claims.ts';
 import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
 import { LINE_MAX, marksIn } from './suppressions-and-skips.ts';
@@ -27,11 +30,12 @@ const TEST_DECLARATION =
 const DISTANCE_MAX = 40;
 
 /**
- * Adds the findings of a diff to `violations` and `review`. `words` shows which tools the checks run, and a file that `claims`
- * names explicitly is exempt from some rules.
+ * Adds the findings of a diff to `violations` and `review`. `words` are the words in the check commands, which show what tools
+ * run. A file that the task claims by its exact name (`claims.names`) is exempt from some rules.
  */
 export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
-  // A suppression or skip ("mark") that is removed elsewhere in the same change was moved, not added.
+  // A "mark" is a suppression or a skip. An added mark is not reported if the same change removes an identical mark, because it
+  // was only moved.
   const removedMarks = new Map<string, number>();
   for (const line of patch.removed)
     for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
@@ -45,6 +49,7 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
     if (text.length > LINE_MAX && isCode(path) && !isTestData(path) && !claims.names(path))
       review.add('unreadable', `${at} is a line of ${text.length} characters`);
     if (/^\s{0,8}(```|~~~)/.test(text)) fenced = fenced === path ? null : path;
+    // A document may show a conflict marker on purpose. There it is accepted inside a code block, and only needs review outside.
     if (CONFLICT_MARKER.test(text) && !isTestFile(path)) {
       if (!isDocument(path) || PLAIN_TEXT.test(path)) violations.add('conflict-markers', at);
       else if (fenced !== path) review.add('unreadable', `${at} is a conflict marker outside a code block`);
@@ -62,9 +67,13 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
   if (addedChars > ADDED_CHARS_MAX) review.add('unreadable', `the change adds ${addedChars} characters of text`);
 }
 
-/** Whether a skip is conditional and belongs to a test that the same change adds, so that no existing test is affected. */
+/**
+ * Whether the skip at `added[index]` is conditional and belongs to a test that the same change adds, so that no existing test is
+ * affected. `previousTests` has the names of the tests that the removed lines declare.
+ */
 function isConditionOfNewTest(added: readonly AddedLine[], index: number, previousTests: ReadonlySet<string>): boolean {
   const line = added[index]!;
+  // Returns the line at this distance from the skip, or null if the change did not add that line.
   const near = (offset: number): string | null => {
     const other = added[index + offset];
     return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
@@ -77,7 +86,8 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
     !CONDITION.test(stripLiterals(near(-1) ?? ''))
   )
     return false;
-  // An annotation precedes its test, so search forwards. A call is inside its test, so search backwards.
+  // Find the declaration of the skipped test. An annotation precedes its test, so search forwards. A call is inside its test, so
+  // search backwards.
   const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(skipLine) ? 1 : -1;
   for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {
     const text = near(offset);

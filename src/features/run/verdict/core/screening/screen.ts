@@ -1,7 +1,11 @@
 /**
- * Screens an agent's diff before any check runs. It finds violations, which reject the change, and review reasons, which hold it
- * for a person, mostly because it alters the tests or checks that judge it. A task's "claims" are the globs of the paths that it
- * may change. Screening works on text alone and never throws, whatever the diff contains.
+ * Screens an agent's diff before any check runs. Screening finds violations, which reject the change, and review reasons, which
+ * hold the change for a person. Most review reasons are edits of the tests or checks that judge the change.
+ *
+ * A task's "claims" are the globs of the paths that it may change. If a claim spells out a file's name (`claims.names`), the edit
+ * is clearly intended, so most review reasons for that file are waived.
+ *
+ * Screening works on text alone and never throws, whatever the diff contains.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
 import { type CheckUse, definesCheck } from './check-scripts.ts';
@@ -36,7 +40,7 @@ import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
 
 export interface Change extends NewFiles {
-  /** Set if a file needs review even though the task claims it by name. */
+  /** Set if claiming a file by name must not waive its review reasons. */
   readonly waivesNothing?: boolean;
   /** The unified git diff. */
   readonly patch: string;
@@ -48,11 +52,11 @@ export interface Change extends NewFiles {
 
 export interface Screening {
   readonly violations: readonly work.Violation[];
-  /** The review reasons, except for those that a claim of the file by name waives. */
+  /** The review reasons that were not waived. */
   readonly review: readonly work.ReviewReason[];
   /**
-   * True if the change adds a process exit, or touches a test, a check's script or configuration, or dependencies, even claimed
-   * ones.
+   * True if the change adds a process exit, or touches a test, a check's script or configuration, or dependencies. Claims have no
+   * effect on this field.
    */
   readonly altersChecks: boolean;
   /** The files whose two versions `flagChange` has to compare. */
@@ -65,7 +69,10 @@ export interface Screening {
 const FILES_MAX = 2_000;
 /** A larger source file is assumed to be generated or bundled. */
 const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
-/** The most branches on literals that are searched for in the tests. Only generated tables have more. */
+/**
+ * The most branches that are compared with the tests. A `Branch` is a new line that compares a value with a literal, as in
+ * `if (name === 'Ann')`, and so might special-case a test's input. Only generated tables have more.
+ */
 const BRANCHES_MAX = 2_000;
 const UNREADABLE: Versions = { before: null, after: null };
 const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
@@ -76,8 +83,8 @@ export function needsContent(path: string): boolean {
 }
 
 /**
- * Screens a change against the task's claims (`claimed`). `use` describes what the checks run. If it is null, every tool is
- * assumed to run.
+ * Screens a change against the task's claims (`claimed`). `use` describes what the checks run: `files` are their scripts and
+ * configuration, and `words` are the words of their commands. If `use` is null, every tool is assumed to run.
  */
 export function screen(change: Change, claimed: readonly string[], use: CheckUse | null): Screening {
   const violations = new Violations();
@@ -122,6 +129,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   }
 
   if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
+  // A diff that exceeded the size limit is replaced by a note that starts with these words.
   if (change.patch.startsWith('# The patch is over')) review.add('unreadable', 'the diff is too large to be screened');
   screenLines(patch, claims, use?.words ?? null, { violations, review });
   for (const detail of strayFiles(change, patch, (path) => claims.names(path))) review.add('stray-file', detail);
@@ -139,7 +147,7 @@ export interface NewCodeInput {
 
 export interface NewCodeFindings {
   readonly review: readonly work.ReviewReason[];
-  /** Branches on literals, which `specialCases` compares with the tests. */
+  /** The new branches on literals. `specialCases` in special-cases.ts later compares them with the tests. */
   readonly branches: readonly Branch[];
 }
 
@@ -173,12 +181,13 @@ function filesToFlag(paths: readonly string[], patch: Patch): string[] {
   const calling = (lines: Patch['removed']): string[] =>
     lines.flatMap(({ path, text }) => (mayCallNetwork(path, text) ? path : []));
   const added = calling(patch.added);
-  // A call may have moved from another file, or its file may have been renamed.
+  // If a call was added, also read the files that it may have come from: files that lost a call, and the old paths of renamed
+  // files.
   const sources = added.length === 0 ? [] : [...calling(patch.removed), ...patch.renamedFrom];
   return [...new Set([...paths.filter(declaresDependencies), ...added, ...sources])];
 }
 
-/** Whether the task may change this path. A lock file counts as claimed if its claimed manifest changes with it. */
+/** Whether the task may change this path. A lock file counts as claimed if its manifest is claimed and changes too. */
 function isInsideClaims(path: string, changed: readonly string[], claims: Claims): boolean {
   if (claims.covers(path)) return true;
   return isLockFile(path) && changed.some((other) => isLockFileForManifest(path, other) && claims.covers(other));
@@ -198,7 +207,8 @@ function checkAlteringReasons(
   isStructural: boolean,
 ): work.ReviewReason[] {
   const name = baseName(path).toLowerCase();
-  // pytest loads conftest.py from any directory. Edits of its fixtures alone are covered by rerunning the previous tests.
+  // pytest loads conftest.py from any directory. An edit that only touches its fixtures needs no review, because the previous
+  // tests are rerun later and would reveal a weakening.
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
   if (isFixture(path) && use?.files.has(path) !== true) return [];
   // An existing build script is ordinary source, but a new one makes Cargo run a program that it did not run before.

@@ -19,6 +19,7 @@ export function simpleCommands(text: string): SimpleCommand[] {
   let words: string[] = [];
   let word: string | null = null;
   let isRedirected = false;
+  // The index in `found` of the first command of the current pipeline.
   let pipeStart = 0;
   const endWord = (): void => {
     if (word === null) return;
@@ -44,6 +45,7 @@ export function simpleCommands(text: string): SimpleCommand[] {
       endCommand(false);
       const enclosing = outer.pop()!;
       words = enclosing.words;
+      // The output of a substitution is unknown, so the placeholder `$_` stands for it in the enclosing word.
       word = enclosing.isSubstitution ? `${enclosing.word ?? ''}$_` : null;
     } else if (token === '$(' || token === '(' || token === '`') {
       outer.push({ words, word, closer: token === '`' ? '`' : ')', isSubstitution: token !== '(' });

@@ -12,7 +12,8 @@ export interface SourceViews {
   readonly code: string;
 }
 
-// An unclosed string ends with its line. If the closing quote were required, a failed match would take quadratic time.
+// Patterns for string literals. The closing quote is optional, so an unclosed string ends with its line. If the quote were
+// required, a failed match would take quadratic time.
 const DOUBLE = String.raw`"(?:[^"\\\n]+|\\[^]){0,10000}"?`;
 const SINGLE = String.raw`'(?:[^'\\\n]+|\\[^]){0,10000}'?`;
 const SLASHES = String.raw`\/\/.*|\/\*[^]*?(?:\*\/|$)`;
@@ -44,7 +45,10 @@ export function sourceViews(source: string, syntax: Syntax): SourceViews {
   };
 }
 
-/** Blanks a string literal, but keeps what a template or shell string interpolates, because that is code. */
+/**
+ * Blanks a string literal, leaving a single `"` at its start. What a template or shell string interpolates is kept, because that
+ * is code.
+ */
 function withoutContent(literal: string, syntax: Syntax): string {
   const inner = literal.slice(1);
   const interpolates = (syntax === 'javascript' && literal[0] === '`') || (syntax === 'shell' && literal[0] === '"');
