@@ -1,7 +1,9 @@
 /**
  * Keeps enforcing tests after a change has edited them. A change that edits tests can land if their previous version still
- * passes, so one task could weaken a test and the next could break what it tested. The previous version is therefore also run
- * against the run's later changes.
+ * passes, so one task could weaken a test and the next task could break what it tested. The previous version of the tests is
+ * therefore stored, and is also run against the run's later changes.
+ *
+ * `runs` executes checks on arbitrary trees, and `runs.accepted` describes the change under examination.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { Accepted } from '../checks/io/candidate.ts';
@@ -10,6 +12,11 @@ import { onlyAddsTests } from './core/screening/test-edits.ts';
 import { type Change, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
+/**
+ * One stored version of the tests. `task` replaced these tests, `tree` is the git tree that still has them, and `checks` run
+ * them. `scripts` are code files that the checks run, which are restored together with the tests. `reference` is the tree whose
+ * code gives the results to compare with. `isOutdated` is set once a change has landed that fails some of the tests.
+ */
 type EarlierTests = Accepted['earlier'][number];
 
 /**
@@ -20,7 +27,7 @@ const VERSIONS_MAX = 3;
 
 /**
  * Runs the stored test versions against the change. Returns the reasons for review, and the updated versions to store if the
- * change lands anyway.
+ * change lands in spite of these reasons.
  */
 export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.ReviewReason[]; earlier: EarlierTests[] }> {
   const { tree } = runs.accepted.payload;
@@ -29,8 +36,10 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
   for (const version of runs.accepted.earlier) {
     const use = await runs.checkUse(version.tree, version.checks);
     const roles = new Map(version.scripts.map((path) => [path, 'settings' as const]));
+    // Returns a tree that has this version's tests, and the code of the tree `code`.
     const treeWithCode = async (code: string): Promise<string> =>
       (await swapTests(await runs.change(version.tree, code), use, 'after', roles)).tree;
+    // Run only the checks that are tests, and confirm no result with a rerun.
     const trial = { wants: ({ kind }: work.CheckSpec) => kind === 'tests', blames: () => false };
     const before = await runs.verdicts(await treeWithCode(version.reference), version.checks, trial);
     const failures = before === null ? [] : await runs.regressions(await treeWithCode(tree), version.checks, before);
@@ -51,7 +60,8 @@ export interface TestEdit {
 }
 
 /**
- * Adds the tests that this change replaces to `earlier`, unless it only adds tests or the newest stored version already has them.
+ * Returns `earlier` with a new version for the tests that this change replaces. Nothing is added if the change only adds tests,
+ * or if the newest stored version already has the replaced tests.
  */
 export async function withReplacedTests(
   runs: TrialRuns,

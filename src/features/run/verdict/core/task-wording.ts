@@ -37,8 +37,9 @@ const REPAIRS_TESTS =
 const TESTS_NAMED = 5;
 
 /**
- * Returns review reasons if something that the task names still fails after the change: a test or a test file. A task to "fix the
- * failing tests" gets a reason if none was repaired. Tests in `unstable` are flaky and are ignored.
+ * Returns review reasons if a test or test file that the task names still fails after the change. A task to "fix the failing
+ * tests" gets a reason if no test was repaired. `checks` has each check's verdict before and after the change. Tests in
+ * `unstable` are flaky and are ignored.
  */
 export function stillFailing(
   task: Wording,
@@ -68,6 +69,8 @@ export function stillFailing(
     after.status === 'green' ||
     (testCounts(after)?.failed ?? 0) < (testCounts(before)?.failed ?? 0) ||
     after.findings.length < before.findings.length;
+  // No named test fails, but nothing improved either. Check whether the task names a failing test file, or asks to fix tests in
+  // general.
   if (details.length === 0 && !failingChecks.some(isRepaired))
     for (const { after } of failingChecks) {
       const files = [...failingTests(after), ...after.findings].flatMap(
@@ -82,9 +85,13 @@ export function stillFailing(
   return details.map((detail) => ({ kind: 'incomplete', detail }));
 }
 
+/** `failing` has the names of the failing tests, if the check's output names only those. */
 type VerdictWithFailures = work.CheckVerdict & { readonly failing?: readonly string[] };
 
-/** Whether the text mentions the test. A one-word title such as `add` counts only in quotes, next to "test" or before "fails". */
+/**
+ * Whether the task's text mentions the test with this title. A one-word title such as `add` counts only in quotes, next to "test"
+ * or before "fails".
+ */
 function namesTest(taskText: string, title: string): boolean {
   // Go names a subtest `TestParse/empty`, so a mention of the parent test counts too.
   const [parent = ''] = /^Test\w+(?=\/)/.exec(title) ?? [];

@@ -18,7 +18,7 @@ export interface TestPair {
 
 type Tests = work.CheckVerdict['tests'];
 
-/** Returns the tests of `before` in their order, each with its match, followed by the new tests. Runs in linear time. */
+/** Returns a pair for each test of `before`, in order, followed by a pair for each new test. Runs in linear time. */
 export function pairTests(before: Tests, after: Tests): TestPair[] {
   const earlier = toNamedTests(before);
   const partners = new Map<NamedTest, NamedTest>();

@@ -1,7 +1,10 @@
 /**
- * Analyses the results of one check for a change that broke no rule: which tests the change removed, skipped or weakened, and
- * which tests prove that it has an effect. The status `green` means passed and `red` means failed. These functions run no check
- * and never throw.
+ * Analyses the results of one check for a change that has no violations: which tests the change removed, skipped or weakened, and
+ * which tests prove that the change has an effect. These functions run no check and never throw.
+ *
+ * Test runners differ in what they report, so each function handles three cases. A verdict has the state of each named test
+ * (`tests`), or only `counts`, or neither. Its `findings` are diagnostics such as compile or load errors, and `tail` is the end
+ * of its output.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
@@ -23,9 +26,9 @@ export interface CheckHistory {
 const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
 
 /**
- * Returns review reasons for tests that no longer run. `isClaimed` tells whether the task's claims (the paths that it may change)
- * name the file of a test, or the files of all edited tests if it is given null. Such a test may be removed if its old version
- * still passes.
+ * Returns review reasons for tests that the change removed or skipped. A removal needs no review if the old test still passes on
+ * the new code and `isClaimed` is true for it. `isClaimed(test)` tells whether the task's claims spell out the name of that
+ * test's file. `isClaimed(null)` asks the same about all edited test files, for runners that name no tests.
  */
 export function lostTests(
   { before, after, previous }: CheckHistory,
@@ -62,6 +65,7 @@ export function lostTests(
       reasons.push({ kind: 'skipped-test', detail: `${check}: ${is.skipped - was.skipped} more tests are skipped` });
     return reasons;
   }
+  // The state of each old test when its previous version ran on the new code.
   const rerun = statesIn(before, previous);
   for (const { before: old, after: now } of pairTests(before.tests, after.tests)) {
     if (old === null) {
@@ -91,6 +95,8 @@ export function previousFailures(
   const { check } = before;
   const flaky = new Set(unstable);
   const current = statesIn(before, after);
+  // The old version of a `broken` test passed before and fails on the new code. The old version of a `masked` test never passed,
+  // but its edited version does. The old version of a `notRun` test passed before and is now skipped or missing.
   const broken: string[] = [];
   const masked: string[] = [];
   const notRun: string[] = [];
@@ -119,7 +125,7 @@ export function previousFailures(
   return (previousCounts?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
 }
 
-/** The characters of test names in one review reason. The whole reason is clipped at 500. */
+/** The most characters of test names in one review reason. The whole reason is later clipped at 500 characters. */
 const NAMES_CHARS_MAX = 200;
 
 /**
@@ -142,7 +148,7 @@ export interface Proof {
   readonly tests: readonly string[];
   /** Tests that pass in `now` and did not compile or load in `old`. */
   readonly unloadable: readonly string[];
-  /** True if a check that names no tests went from failing to passing. */
+  /** True if the check as a whole went from failing to passing, and its tests cannot be compared by name. */
   readonly whole: boolean;
 }
 
@@ -183,6 +189,7 @@ function statesIn(before: work.CheckVerdict, other: work.CheckVerdict | null): M
   );
 }
 
+/** Whether the check ran to a result, as opposed to timing out or being unavailable. */
 function hasEnded({ status }: work.CheckVerdict): boolean {
   return status === 'green' || status === 'red';
 }

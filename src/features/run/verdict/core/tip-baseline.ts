@@ -1,7 +1,8 @@
 /**
- * Tracks the check results of the tip (the head of the run's branch), with which each change is compared. They advance with every
- * landing, so that no task can undo an earlier one. An "unusable" check cannot judge changes, for example because it does not
- * run.
+ * Tracks the check results of the tip (the head of the run's branch), with which each change is compared. These results are
+ * updated with every landing, so that no task can undo the work of an earlier task. A `TipBaseline` has the `blob` that stores
+ * the verdicts, and lists the failing and the unusable checks. An "unusable" check cannot judge changes, for example because it
+ * does not run.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
@@ -19,7 +20,10 @@ export function toTipBaseline({ blob, verdicts, unusable = [] }: work.BaselineRe
   return { blob, failing: failingCheckNames(verdicts), unusable };
 }
 
-/** Returns the new baseline after a change with these verdicts has landed. */
+/**
+ * Returns the new baseline after a change with these verdicts has landed. `next` has the blob of the new verdicts and the names
+ * of the checks that are now unusable.
+ */
 export function advanceBaseline(
   before: work.TipBaseline,
   next: NonNullable<work.CheckResult['next']>,
@@ -37,8 +41,8 @@ export function advanceBaseline(
 }
 
 /**
- * Returns the checks that this task's change must improve. `task.mends` names one explicitly, and `given` marks a user-written
- * task.
+ * Returns the checks that this task's change must improve. `task.mends` names such a check explicitly, and `task.given` is true
+ * for a task that a person wrote.
  */
 export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): readonly string[] {
   if (!task.given) return task.mends === null ? [] : [task.mends];
@@ -47,6 +51,8 @@ export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): reado
   // An earlier task may already have repaired the named check, which leaves nothing to improve.
   if (task.mends !== null)
     return specs.filter(({ name, command }) => [name, command].includes(task.mends!)).map(({ name }) => name);
+  // Otherwise the task must improve the unusable checks that it lists as its own. If it lists none but its title promises a
+  // repair, it must improve the first unusable check.
   const broken = specs.filter(({ name }) => unusable.some(({ check }) => check === name));
   const named = broken.filter(({ name, command }) => task.checks.includes(name) || task.checks.includes(command));
   return (named.length > 0 || !REPAIRS_CHECKS.test(task.title) ? named : broken.slice(0, 1)).map(({ name }) => name);
@@ -54,8 +60,8 @@ export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): reado
 
 /**
  * Returns the ids of the tasks that must not start while a check is unusable, so that no money is spent on changes that cannot be
- * judged. These are all user-written tasks, except those that repair or allow such a check, and their dependencies. `tasks` must
- * be in scheduling order.
+ * judged. Every task that a person wrote must wait, with three exceptions: tasks that repair an unusable check, tasks that have
+ * `allow: unusable-check`, and the dependencies of both. `tasks` must be in scheduling order.
  */
 export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>): ReadonlySet<string> {
   const { unusable } = currentTipBaseline(run);

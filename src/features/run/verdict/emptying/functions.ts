@@ -1,6 +1,7 @@
 /**
- * Shared types and helpers for the per-language function finders. Verification uses them to "empty" a change's new functions,
- * making each return at once, to see whether the tests notice. The helpers are for languages that are scanned without a parser.
+ * Shared types and helpers for finding the functions in a source file, with one finder per language. To verify a change, Skein
+ * "empties" its new functions, making each return at once, and sees whether the tests notice. The helpers are for languages that
+ * are scanned without a parser.
  */
 
 /** Text that replaces the range from `start` to `end`. */
@@ -18,8 +19,9 @@ export interface SourceFunction {
   readonly body: string;
   readonly parameters: string;
   /**
-   * Edits that make the function return an empty value immediately. The original body stays after the return, so that its imports
-   * and variables are still used. There are no edits for a function that its module needs in order to load.
+   * Edits that make the function return an empty value immediately. The original body stays after the return, so that the
+   * compiler does not report unused imports or variables. The list is empty if the function is called while its module loads,
+   * because emptying it could break the module.
    */
   readonly edits: readonly Edit[];
   /** True if the return type has no known empty value, so the edits make the function panic instead. */

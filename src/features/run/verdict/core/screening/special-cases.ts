@@ -1,6 +1,9 @@
 /**
- * Finds new code that special-cases a literal which a test passes in. If the code then returns what that test expects, the result
- * is hard-coded. Legitimate code also compares with words such as option names, so a word counts only if the task and the
+ * Finds new code that special-cases a literal which a test passes in, such as `if (name === 'Ann Lee') return 42`. If the test
+ * expects exactly the returned value, the result is hard-coded. `branchesIn` finds such branches in the new code, and
+ * `specialCases` compares them with the tests.
+ *
+ * Legitimate code also compares with plain words, such as option names. A plain word therefore counts only if the task and the
  * surrounding code do not mention it.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
@@ -12,7 +15,10 @@ import { ReviewReasons } from './violations.ts';
 /** The value of a literal. For a string it is the content, without quotes. */
 type Literal = string | number;
 
-/** A line of new code that compares a value with literals, or maps literals to results in a table. */
+/**
+ * A line of new code that compares a value with literals, or maps literals to results in a table. `inputs` are the literals that
+ * it compares with.
+ */
 export interface Branch {
   /** A message template such as `src/a.ts:12 %s: <source line>`, where `%s` is replaced by the finding. */
   readonly description: string;
@@ -29,7 +35,8 @@ export interface Branch {
 }
 
 /**
- * The placeholder for a literal. A line with its literals replaced by it is the line's "shape", which the patterns below match.
+ * The placeholder for a literal. A line's "shape" is the line with each literal replaced by the placeholder: the shape of
+ * `if (x === 'a') return 5` is `if (x === §) return §`. Most patterns below match shapes.
  */
 const PLACEHOLDER = '§';
 const NUMBER = String.raw`(?<![\w.])(-?\d[\d_]*(?:\.\d+)?)(?:[LlfFdn]|[uif]\d+)?(?![\w.])`;
@@ -38,6 +45,10 @@ const LITERALS = new RegExp(String.raw`${DOUBLE}|'(?:[^'\\]|\\.)*'|${NUMBER}`, '
 /** For C-like syntax. A single quote may begin a Rust lifetime, so it counts only around one character. */
 const C_LITERALS = new RegExp(String.raw`${DOUBLE}|'\\?.'|${NUMBER}`, 'g');
 
+/**
+ * These patterns match the text before or after a literal. `EQUALS_*` detect a test for equality, `INSIDE_*` a search for a
+ * substring, and `SIZE_BEFORE` a comparison with a length or a remainder.
+ */
 const EQUALS_BEFORE = /(==|\bcase|\bin|\b(equals(IgnoreCase)?|eq|EqualFold|Equal|matches!)\(([\w.]+,)?)\s*(b|[[({]|§, ?)*$/;
 const EQUALS_AFTER = /^(\s*==|\.equals|(, ?§)*\]\.includes\(|(\s*\|\s*§)*\s*(=>|->))/;
 const INSIDE_BEFORE = /\b(includes|contains|starts_?with|ends_?with|Has(Pre|Suf)fix)\(([\w.]+, ?)?$/i;
@@ -45,9 +56,12 @@ const INSIDE_AFTER = /^ in \w/;
 const SIZE_BEFORE = /(\b(length|size|count)(\(\))?|\blen\([^()]*\)|% ?§)\s*=+\s*$/;
 /** Matches a table entry that maps a literal to a literal. */
 const ENTRY = /(?<=^\s*|[{,]\s*)§\s*:\s*§(?=\s*([,}]|$))|\bput\(§, ?§\)|(?<=^\s*|\[|[\]],\s*)\[§, ?§\]/g;
+/** Captures the value that a branch returns or assigns. */
 const YIELDS = /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
+/** Keywords, constructors and field names that may occur in a constant, as in `Some(String::from(§))`. */
 const WRAPPERS =
   /\b(true|false|null|nil|None|undefined|Some|Ok|String::from|to_string|to_owned|into|vec|string|int|new \w+|(List|Optional)\.of)\b|\w+:(?!:)/gi;
+/** Matches a plain word, option or name without spaces, such as `json` or `--dry-run`. */
 const WORD = /^[-.@_:]{0,2}[a-z][a-z_./:+-]*\d{0,3}$/i;
 /** The most lines between a test's input and its expected value. */
 const EXPECTED_LINES = 4;
@@ -59,6 +73,8 @@ const EXPECTED_LINES = 4;
 export function branchesIn(file: NewCode, before: string, task: string): Branch[] {
   const old = new Set(splitSourceLines(before).flatMap((line) => extractLiterals(line, file.syntax).literals));
   let vocabulary: string | undefined;
+  // A literal is distinctive if ordinary code is unlikely to compare with it. Small numbers, strings that the file already had,
+  // and words that the task or the code mentions are not.
   const isDistinctive = (literal: Literal): boolean => {
     if (typeof literal === 'number') return Math.abs(literal) > 2;
     if (old.has(literal) || literal.length < 2 || !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))) return false;
@@ -78,7 +94,10 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
   );
 }
 
-/** Returns the strings of which a test file must contain one to be relevant to this branch. */
+/**
+ * Returns the strings to search the tests for. A test file is relevant to this branch only if it contains at least one of them. A
+ * branch on numbers alone is searched for by the name of its function.
+ */
 export function searchTerms({ inputs, within }: Branch): string[] {
   const strings = inputs.filter((input) => typeof input === 'string');
   return strings.length > 0 ? strings : [within];
@@ -95,6 +114,7 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
   const testFiles = [...tests].map(([path, content]) => {
     const syntax = syntaxForPath(path) ?? 'javascript';
     const lines = splitSourceLines(sourceViews(content, syntax).text);
+    // Keep only the lines of the tests themselves: blank out imports and, in a Rust file, the product code.
     const product = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path) ? splitSourceLines(withoutRustTests(content)) : [];
     const own = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
     return { path, content, lines: own, literals: own.map((line) => extractLiterals(line, syntax).literals) };
@@ -116,6 +136,7 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
   return reasons.done();
 }
 
+/** A test file, with the literals on each of its lines. */
 interface Test {
   readonly path: string;
   readonly lines: readonly string[];
@@ -123,7 +144,8 @@ interface Test {
 }
 
 /**
- * Returns whether line `at` of a test passes the branch's input and expects its result, or null if it does not pass the input.
+ * Compares the branch with line `at` of a test file. Returns null if the line gives no sign that the branch targets this test.
+ * Otherwise `isHardCoded` tells whether the test also expects the branch's result, and `place` is the file and line.
  */
 function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
   const { inputs, result, isPartial, within } = branch;
@@ -138,6 +160,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
   const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
   const isExpected = result !== null && result.length > 0 && result.every((one) => near.includes(one) && !inputs.includes(one));
   if (strings.length === 0) {
+    // Numbers often match by chance. So the input and the result must be on one line, near a call of the branch's function.
     const calls = test.lines.slice(Math.max(0, at - EXPECTED_LINES), at + EXPECTED_LINES + 1);
     return isExpected && calls.some((line) => line.includes(`${within}(`)) ? { isHardCoded: true, place } : null;
   }
@@ -145,6 +168,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
   return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3) ? { isHardCoded: false, place } : null;
 }
 
+/** Returns the comparisons with literals on line `at`, or else its table entries, each with the constant that it leads to. */
 function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'result' | 'isPartial'>[] {
   const { shape, literals } = extractLiterals(file.text[at]!, file.syntax);
   if (literals.length === 0) return [];
@@ -167,6 +191,7 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
       return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
     });
   }
+  // The result follows on the same line, unless that line ends by opening a block. It is then on the next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
   if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
     return [{ inputs, isPartial, result: constantIn(YIELDS.exec(rest.shape)?.[1], rest) }];
@@ -182,7 +207,8 @@ interface Shape {
 }
 
 /**
- * Returns the literals of `expression`, which is the shape of the first value in `line`. Returns null if it is not a constant.
+ * Returns the literals in `expression`, or null if the expression is not a constant. `expression` is a part of `line.shape`, and
+ * is assumed to hold the first literals of `line`.
  */
 function constantIn(expression: string | undefined, line: Shape): Literal[] | null {
   if (expression === undefined || !/[\w§[]/.test(expression) || /\w/.test(expression.replaceAll(WRAPPERS, ''))) return null;

@@ -44,7 +44,8 @@ export interface NewFiles {
 }
 
 /**
- * Returns one message for each stray file. `isWanted` tells whether the task explicitly names a path among those it may change.
+ * Returns one message for each stray file. `isWanted` tells whether the task's claims spell out a file's name, which exempts the
+ * file. A file also does not count as a leftover if the task's text mentions it.
  */
 export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, isWanted: (path: string) => boolean): string[] {
   const bytes = new Map(sizes);

@@ -1,6 +1,9 @@
 /**
  * Finds stubs in new code: functions that fail with "not implemented", or that return a constant next to a comment such as
  * "TODO".
+ *
+ * A `NewCode` has three views of a file's lines: `raw` is the source, `text` has no comments, and `code` has no string content
+ * either. `added` lists the indexes of the new lines, and `at` is always such a line index.
  */
 import { describeLine, enclosingFunction, adjacentCodeLine, type NewCode } from './new-code.ts';
 
@@ -24,7 +27,7 @@ export function stubsIn(file: NewCode, task: string): string[] {
 function throwsNotImplemented(file: NewCode, at: number): boolean {
   const text = file.text[at]!.trim();
   if (!FAILS.test(text) || !NOT_IMPLEMENTED.test(text) || !isUnconditional(file, at)) return false;
-  // A Python method that raises this error is usually abstract, so it counts only if it says "todo" or "yet".
+  // A Python method that raises `NotImplementedError` is usually abstract, so it counts only if the line says "todo" or "yet".
   const isMethod = file.syntax === 'python' && /^\s/.test(file.code[enclosingFunction(file, at)!.at]!);
   return !isMethod || /\b(todo|yet)\b/i.test(text);
 }
@@ -34,7 +37,8 @@ function returnsPlaceholder(file: NewCode, at: number): boolean {
   if (!PLACEHOLDER_COMMENT.test(file.raw[at]!) || PLACEHOLDER_COMMENT.test(file.text[at]!)) return false;
   const line = file.code[at] === '' ? adjacentCodeLine(file, at, 1) : at;
   if (line < 0 || !CONSTANT.test(file.code[line]!.trim())) return false;
-  // A finished function may also have such a comment before its last return, so require that it does almost nothing else.
+  // A finished function may also have such a comment before its last return. So require that the function is new, and has at most
+  // one other line and no branch.
   const start = enclosingFunction(file, line)?.at;
   if (start === undefined || !file.added.includes(start)) return false;
   const body = file.code.slice(bodyStart(file, start), line).filter((code) => code !== '');

@@ -12,7 +12,7 @@ export interface FoundMark {
   readonly key: string;
 }
 
-/** Only this much of a line is read. Longer lines are assumed to be generated. */
+/** Only this many characters of a line are read. Longer lines are assumed to be generated. */
 export const LINE_MAX = 16_384;
 /** How many matches per line are tested for being inside a string. Any further match counts as a real skip. */
 const QUOTED_MAX = 32;
@@ -34,8 +34,8 @@ const FILE_WIDE = new RegExp(
 );
 
 /**
- * Returns the marks in a line, at most one per name. A suppression counts if the checks run its tool (according to `words`), or
- * if it covers a whole file.
+ * Returns the marks in a line, at most one per name. A suppression counts only if it covers a whole file, or if the checks run
+ * the tool that it silences. `words` are the words in the check commands, which show what tools run.
  */
 export function marksIn(line: { readonly path: string; readonly text: string }, words: ToolWords): FoundMark[] {
   const text = line.text.slice(0, LINE_MAX);
@@ -47,7 +47,7 @@ export function marksIn(line: { readonly path: string; readonly text: string }, 
   };
   // A suppression counts even inside a string: several linters look for it anywhere in the line.
   for (const { name, tool, pattern } of SAMPLES.test(line.path) ? [] : suppressions) {
-    // In a test this is an assertion: it fails when the next line compiles.
+    // In a test, `@ts-expect-error` is an assertion: it fails when the next line compiles.
     if (name === '@ts-expect-error' && isTest) continue;
     const match = text.matchAll(pattern).next().value;
     if (match && (runsTool(words, tool) || FILE_WIDE.test(text))) keep('suppression', name, match.index);
@@ -169,9 +169,9 @@ const anyMark =
   /ignore|disable|skip|only|todo|fail|fixme|noqa|nolint|lint|nosec|allow|expect|suppress|pragma|sonar|no(check|flow)|flow|pyright|mypy|pyre|xit|xtest|xdescribe|xcontext|xspecify|fit|fdescribe|fcontext|runif|incomplete|enabledif|pending|__test__|build/i;
 
 /**
- * Whether `index` is inside a string that opens and closes on this line, where a skip is only text. A quote opens a string only
- * where an expression may begin, so that an apostrophe in a comment does not hide what follows. A skip that is missed here is
- * still caught when the test results are compared.
+ * Whether `index` is inside a string that opens and closes on this line. A skip inside a string is only text. A quote opens a
+ * string only where an expression may begin, so that an apostrophe in a comment does not hide what follows. A skip that is missed
+ * here is still caught later, when the test results before and after the change are compared.
  */
 function inString(text: string, index: number): boolean {
   let open = '';

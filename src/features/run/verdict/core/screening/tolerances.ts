@@ -17,7 +17,7 @@ const DIGITS: readonly RegExp[] = [
   pattern(String.raw`(\b(?:places|decimal|significant)\s*=\s*)${NUMBER}`),
   pattern(String.raw`(\b(?:toBeCloseTo\(|assertAlmostEquals?\(${ARGUMENT})${ARGUMENT}\s*)${NUMBER}(?=\s*\)[\s;]*$)`),
 ];
-/** Tolerances given as an absolute or relative distance, with the same groups. */
+/** Tolerances given as an absolute or relative distance. The capture groups are the same as in `DIGITS`. */
 const DISTANCES: readonly RegExp[] = [
   pattern(
     String.raw`(\b(?:abs|rel|[ar]tol|max_relative|(?:[a-z]+_)?(?:tol|eps)|\w{0,30}(?:tolerance|epsilon|delta))(?:\s*:\s*\w+|\s+float\d*)?\s*(?::=|[=:])\s*)${NUMBER}`,
@@ -30,7 +30,10 @@ const DISTANCES: readonly RegExp[] = [
   // JUnit: an optional message, the two values, and the delta.
   pattern(String.raw`(\bassert(?:Array)?Equals\((?:"[^"]*",\s*)?(?![\s"])${ARGUMENT}${ARGUMENT}\s*)${NUMBER}(?=\s*[,)])`),
 ];
-/** Words that describe how values are compared. They are left out of an assertion's key. */
+/**
+ * Words that describe how values are compared. They are left out of `Assertion.key`, so that an assertion is still recognised
+ * after its matcher changes.
+ */
 const MATCHER =
   /^(assert\w*|to(Be|Equal|StrictEqual|BeCloseTo)|pytest|approx\w*|math|isclose|equals?|closeTo|In(Delta|Epsilon)|abs|rel|[ar]tol|(abs|rel)_tol|delta|epsilon|places|decimal)$/i;
 /** An exact comparison may be relaxed by this much, to allow for rounding errors. */
@@ -55,6 +58,8 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     before.get(key)!.push(tolerance);
   }
   if (before.size === 0) return [];
+  // First cancel out the added assertions that have a removed twin. Then compare each remaining one with a removed assertion of
+  // the same key.
   const edited = added.flatMap((line) => {
     const assertion = assertionIn(line);
     if (assertion === null) return [];

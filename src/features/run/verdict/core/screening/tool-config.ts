@@ -8,7 +8,10 @@ import { baseName, isTestData } from './file-roles.ts';
 export type ToolWords = ReadonlySet<string> | null;
 
 const NODE = 'node npm npx pnpm yarn bun deno tsx';
-/** For each tool or family of tools, the command words that indicate it. Any other tool is recognised by its own name. */
+/**
+ * For each tool or family of tools, the words in a command that indicate that it runs. A tool that is not listed is recognised by
+ * its own name.
+ */
 const TOOL_WORDS: Readonly<Record<string, string>> = {
   node: NODE,
   transpiler: 'tsx vite vitest bun jiti esbuild swc playwright tap borp',
@@ -52,14 +55,17 @@ export function runsTool(words: ToolWords, tool: string): boolean {
 const SETTINGS = String.raw`(\.(jsonc?|json5|[cm]?[jt]sx?|ya?ml|toml))`;
 /**
  * Builds a pattern for `.toolrc`, `.toolrc.json`, `.toolignore`, `tool.config.js` and `tool.json`, but not `tool.js`, which is
- * source.
+ * source code. `names` has the tool names, separated by `|`.
  */
 const configFilePattern = (names: string): RegExp =>
   new RegExp(
     String.raw`^\.(${names})(rc|ignore|-config)?${SETTINGS}?$|^(${names})([.-][\w.-]{1,40})?\.(config|conf|workspace|projects|setup)([.-][\w-]{1,40})?${SETTINGS}$|^(${names})(rc)?\.(jsonc?|ya?ml|toml)$`,
   );
 
-/** Patterns for the lower-case names of configuration files. A null tool may be loaded implicitly, so its file always counts. */
+/**
+ * Pairs of a tool and a pattern for the lower-case names of its configuration files. A file counts only if the checks run its
+ * tool. If the tool is null, the file always counts, because it may be loaded without any command naming the tool.
+ */
 const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = [
   [
     null,
@@ -114,7 +120,10 @@ const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = 
   [null, /^\.tool-versions$/],
 ];
 
-/** True when the file configures a tool that the checks may run. Manifests are compared by content instead. */
+/**
+ * True when the file configures a tool that the checks may run. Manifests such as package.json are not covered here;
+ * manifest-changes.ts compares their content.
+ */
 export function isToolConfig(path: string, words: ToolWords): boolean {
   const lower = path.normalize('NFC').toLowerCase();
   if (/(^|\/)\.cargo\/config(\.toml)?$/.test(lower)) return runsTool(words, 'cargo');

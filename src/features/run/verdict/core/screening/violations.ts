@@ -21,7 +21,10 @@ export class Violations {
   }
 }
 
-/** Reasons listed per kind. No kind may crowd out another, because `allow:` approves by kind. */
+/**
+ * The most reasons that are listed for each kind. The limit is per kind because the `allow:` setting waives whole kinds, so many
+ * reasons of an allowed kind must not push out a reason of another kind.
+ */
 const REASONS_MAX = 10;
 
 export class ReviewReasons {
