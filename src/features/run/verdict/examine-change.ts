@@ -1,7 +1,15 @@
 /**
  * Examines a change whose checks pass. It runs the previous tests against the new code, to find weakened tests that need review.
- * It also runs the new tests and the task's checks against the previous code, to find evidence that verifies the change. All runs
- * use the verdict cache.
+ * It also runs the new tests and the task's checks against the previous code, to find evidence that verifies the change. Verdicts
+ * are cached, so a check is not run twice on the same tree without reason.
+ *
+ * The input, `Accepted`, has the verdicts on the changed tree. `compared` pairs each of the run's checks `before` and `after` the
+ * change, `taskChecks` are the task's own checks, and `guards` are the checks of tasks that have already landed. A check that
+ * `isSetAside` is optional and already failed before, so it is ignored.
+ *
+ * `swapTests` builds a tree with the code of one side of the change and the tests of the other side. Its result lists the test
+ * files (`tests`) and the check scripts and configuration (`settings`) that it swapped. `TrialRuns.verdicts` runs checks on such
+ * a tree: `wants` selects the checks, and `blames` selects the verdicts that a rerun must confirm.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
@@ -32,6 +40,10 @@ import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
 
 const FILES_NAMED = 3;
 
+/**
+ * `payload.single` is set if the tree adds exactly one change to the baseline. Several stacked changes get only a partial
+ * examination, which finds review reasons but no evidence.
+ */
 export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
   const { single } = accepted.payload;
   const runs = new TrialRuns(checks, accepted, io);
@@ -47,6 +59,7 @@ export async function examineChange(checks: Checks, accepted: Accepted, io: Acti
   return { review: [...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
 }
 
+/** Turns failures of the previous tests into review reasons that name the edited files. */
 function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
   const paths = files.map(({ path }) => path).toSorted();
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
@@ -77,6 +90,8 @@ class Examination {
     ];
     // The checks under their current names, but with their previous commands.
     const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
+    // If the change touches tests or checks, restore their previous version and run it against the new code. `use` describes the
+    // scripts and tools of the checks, and is null if the change touches none.
     const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
     const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
@@ -90,6 +105,7 @@ class Examination {
     const others = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
     if (use !== null && weakened.length === 0) weakened.push(...(await this.#withOtherRoles(use, specs, others)));
     const isClaimed = await this.#claimPredicate(restored);
+    // Also run the test versions that earlier tasks of this run have replaced.
     const earlierResult = await runEarlierTests(this.#runs);
     const review = [
       ...weakened,
@@ -99,7 +115,8 @@ class Examination {
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
     let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
-    // Store the replaced tests only if they still pass. Approving a change that fails them means that they are abandoned.
+    // Store the tests that this change replaces, so that later changes must pass them too, but only if they still pass. If a
+    // person approves a change that fails them, they are abandoned.
     if (use !== null && weakened.length === 0) {
       const change = await this.#readChange();
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
@@ -107,6 +124,7 @@ class Examination {
     }
     const proof = new Proof(this.#runs, () => this.#readChange());
     const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
+    // `asked` is the task's wording. It is set if tests failed before the change, since the task may name some of them.
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
       before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
@@ -119,13 +137,15 @@ class Examination {
     return this.#runs.unstable;
   }
 
+  /** Describes how the previous version of one check fails on the new code. */
   #failures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
     const { before, after, previous } = history;
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
     if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
       return failures;
-    // The check failed before and passes only with the edits. Without named tests, only a code change counts as a fix. An edited
-    // script is trusted if it now reports named tests.
+    // The check failed before, its previous version still fails, and it passes only with the edits. If its tests cannot be
+    // compared by name, report an edit of an existing test or script, since that may be all that made it pass. An edited script
+    // is not reported if the check now names its tests.
     const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
     const isUnnamed = before.tests === null || before.findings.length > 0;
     const passesOnlyEdited = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
@@ -134,7 +154,9 @@ class Examination {
   }
 
   /**
-   * Runs the previous tests again, with the opposite classification for files that could be either code or part of the checks.
+   * Some files could be either product code or a part of the checks. This runs the previous tests again with the opposite
+   * classification: first keeping the supposed tests that may be code, then restoring the supposed code that may decide a check's
+   * result.
    */
   async #withOtherRoles(
     use: CheckUse,
@@ -180,8 +202,9 @@ class Examination {
   }
 
   /**
-   * Finds task checks that pass only because the change edited their files. They have no baseline, so they run on the parent
-   * commit, but only if their previous version fails on the new code.
+   * Finds task checks that pass only because the change edited their files. Task checks have no baseline verdict. So if the
+   * previous version of one fails on the new code, it is also run on the parent commit for comparison. `shared` are the run's
+   * checks.
    */
   async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
     const own = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
@@ -205,8 +228,8 @@ class Examination {
       const before = parent?.get(after.check);
       if (before === undefined) return [];
       if (before.status !== 'green' && before.tests === null) {
-        // A selected test or a package script may simply be new. Report only an existing script that the check names and the
-        // change rewrote.
+        // The check did not pass on the parent either, perhaps because the test or package script that it selects is new. Report
+        // it only if its command names an existing script that the change rewrote.
         const isRewritten = rewritten.some(({ path }) => after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path));
         return isRewritten && after.tests === null ? [`${after.check}: it passes only in its edited version`] : [];
       }
@@ -220,8 +243,8 @@ class Examination {
   }
 
   /**
-   * Returns a test of whether the task's claims explicitly name the file that contained a given test. If that file is unknown,
-   * they must name every restored file.
+   * Returns a function that tells whether the task's claims spell out the name of the file that contained a given test. If that
+   * file is unknown, the claims must name every restored file.
    */
   async #claimPredicate(restored: Swapped | null): Promise<(test: string | null) => boolean> {
     const claims = compileClaims(this.#single.claims);

@@ -8,13 +8,16 @@ import type { CheckUse } from './core/screening/check-scripts.ts';
 import { isReadByTests, mayAffectChecks, referencesTo } from './core/screening/ambiguous-files.ts';
 
 /**
- * Limits on the search patterns and on the size of the matches. If either is exceeded, every data file is assumed to contain
- * expected values.
+ * Limits on the number of search strings and on the size of the matches. If either is exceeded, every edited data file is assumed
+ * to contain expected values.
  */
 const REFERENCES_MAX = 1_000;
 const MATCH_BYTES_MAX = 16 * 1024 * 1024;
 
-/** `base` is the commit or tree that the change is based on. */
+/**
+ * Returns the paths of those files. `base` is the commit or tree that the change is based on, and `use` describes the scripts and
+ * tools of the checks.
+ */
 export async function judgingFiles(
   io: GitIo,
   { repository, base }: { readonly repository: string; readonly base: string },
@@ -24,6 +27,8 @@ export async function judgingFiles(
   const found = files.flatMap(({ path }) => (mayAffectChecks(path, use) ? [path] : []));
   // Editing expected values can hide a regression only if another file changes too.
   const edited = files.length < 2 ? [] : files.filter(({ path, status }) => status !== 'added' && !found.includes(path));
+  // `referencesTo` returns the strings, such as a file's name, that a test would contain if it read the file. Search the base for
+  // them.
   const data = edited.map(({ path }) => path).filter((path) => referencesTo(path).length > 0);
   const references = [...new Set(data.flatMap(referencesTo))];
   if (references.length === 0) return found;

@@ -1,7 +1,12 @@
 /**
  * Finds evidence that verifies a change: a test or task check that runs and fails without the change, and passes with it. A test
- * that failed without the change only because it could not load, or used a new name, is "unproven". It counts only if it also
- * fails when the new functions are emptied (made to return at once).
+ * that failed without the change only because it could not load, or used a new name, is "unproven". An unproven test counts only
+ * if it also fails when the change's new functions are "emptied", that is, made to return at once.
+ *
+ * `TrialRuns.accepted` has the verdicts on the changed tree: `compared` pairs each of the run's checks `before` and `after` the
+ * change, and `taskChecks` are the task's own checks. `TrialRuns.verdicts` runs checks on another tree: `wants` selects the
+ * checks, and `blames` selects the verdicts that a rerun must confirm. Below, `old` is a verdict without the change and `now` is
+ * the verdict with it.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import {
@@ -22,8 +27,8 @@ import { type Change, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 /**
- * A regression test may hang on the old code. Its timeout is this multiple of its duration on the new code, but at least the
- * minimum below.
+ * A regression test may hang on the old code. A check's timeout there is this multiple of its duration on the new code, but at
+ * least the minimum below.
  */
 const OLD_CODE_TIME_FACTOR = 10;
 const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
@@ -32,6 +37,7 @@ const ROUNDS_WITHOUT_CODE = 4;
 /** Used in place of a test name to mean the whole check. */
 const WHOLE_CHECK = '';
 
+/** `verifiedBy` lists the tests and checks that prove the change. If there are none, `newTests` lists the unproven tests. */
 export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests'>;
 
 export class Proof {
@@ -46,7 +52,10 @@ export class Proof {
     this.#change = change;
   }
 
-  /** Tries each kind of evidence in turn. `histories` covers the checks whose previous version could be run on the new code. */
+  /**
+   * Tries each kind of evidence in turn. `histories` has each check's verdicts before and after the change and, as `previous`,
+   * the verdict of its old tests on the new code.
+   */
   async find(histories: readonly CheckHistory[], changesTests: boolean): Promise<Evidence> {
     const steps = [() => this.#repaired(histories), () => this.#onOldCode(changesTests), () => this.#onEmptiedCode()];
     for (const step of steps) {
@@ -56,7 +65,7 @@ export class Proof {
     return { verifiedBy: [], newTests: [...this.#unproven].flatMap(([check, tests]) => qualifiedNames(check, [...tests])) };
   }
 
-  /** Finds tests that failed in the baseline and now pass, in their previous version too. */
+  /** Finds tests that failed in the baseline and now pass. If the change edited a test, its previous version must pass too. */
   async #repaired(histories: readonly CheckHistory[]): Promise<string[]> {
     const { compared, payload } = this.#runs.accepted;
     const found: string[] = [];
@@ -66,6 +75,7 @@ export class Proof {
       const now = pair.after!;
       const { tests, unloadable, whole } = findProof(before, previous ?? now, this.#runs.unstable);
       const isWhole = whole && now.status === 'green';
+      // A linter or build that now passes is evidence only if the task was meant to repair that check (`mends`).
       if (now.spec.kind !== 'tests' && now.tests === null) {
         if (isWhole && payload.mends.includes(now.check)) found.push(now.check);
         continue;
@@ -79,8 +89,8 @@ export class Proof {
   }
 
   /**
-   * Returns the tests that again fail on the old tree and pass on the new one. The baseline may be hours old or from a busy
-   * machine.
+   * Reruns the check, and returns the tests that again fail on the old tree and pass on the new tree. The others are recorded as
+   * flaky. The rerun is needed because the baseline may be hours old or from a busy machine.
    */
   async #reproduced(check: string, tests: readonly string[]): Promise<readonly string[]> {
     if (tests.length === 0) return [];
@@ -115,6 +125,10 @@ export class Proof {
     return stable;
   }
 
+  /**
+   * Finds new tests and task checks that fail on the old code. A task check that only inspects files, such as `grep`, runs on the
+   * unchanged old tree.
+   */
   async #onOldCode(changesTests: boolean): Promise<string[]> {
     const { compared, payload, taskChecks } = this.#runs.accepted;
     const inspectingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
@@ -144,6 +158,10 @@ export class Proof {
     return this.#failingTaskChecks(oldTree, [...builders, ...inspectingChecks], inspectingChecks, false);
   }
 
+  /**
+   * Returns the names of the task checks in `own` that really fail on `tree`. `all` also has the other checks that belong to that
+   * tree.
+   */
   async #failingTaskChecks(
     tree: string,
     all: readonly work.CheckSpec[],
@@ -158,7 +176,7 @@ export class Proof {
     });
     const found: string[] = [];
     for (const old of verdicts?.values() ?? []) {
-      // A null exit code means that it was killed, timed out or never started, which is no evidence.
+      // A null exit code means that the check was killed, timed out or never started, which is no evidence.
       if (old.exitCode === null || old.exitCode === 0 || this.#runs.unstable.some((test) => test.startsWith(old.check))) continue;
       const now = this.#currentVerdict(old.check);
       if (!runsTests(now.spec) || (await this.#ranAndFailed(old, now, hasNewTests)).length > 0) found.push(old.check);
@@ -182,8 +200,8 @@ export class Proof {
   }
 
   /**
-   * Returns the tests that pass in `now` and really ran and failed in `old`. Those without a meaningful result in `old` are
-   * recorded as unproven. A non-empty `only` restricts both to those names.
+   * Returns the tests that pass in `now` and really ran and failed in `old`. Tests without a meaningful result in `old` are
+   * recorded as unproven. If `only` is not empty, only the tests with those names are considered.
    */
   async #ranAndFailed(
     old: Verdict,
@@ -201,7 +219,10 @@ export class Proof {
     return [];
   }
 
-  /** Returns false if the failures in `old` may be caused only by missing code, names or packages. */
+  /**
+   * Returns false if the failures in `old` may be caused only by missing code, names or packages. `isWhole` is true if the whole
+   * check failed, rather than named tests.
+   */
   async #hasRun(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
     const output = await this.#readOutput(old);
     const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
@@ -223,7 +244,10 @@ export class Proof {
     if (stable.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...stable]));
   }
 
-  /** Returns the tests that pass in `now` and are reported as failed in `old`, excluding files that failed to load. */
+  /**
+   * Returns the tests that pass in `now` and are reported as failed in `old`, excluding files that failed to load. If the tests
+   * cannot be compared by name, it may return `WHOLE_CHECK` instead.
+   */
   #failures(old: Verdict, now: Verdict): readonly string[] {
     const { tests, whole } = findProof(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
     const ran = tests.filter((test) => !old.findings.some((finding) => finding.startsWith(`${test}: `)));
@@ -250,8 +274,9 @@ export class Proof {
       const tests = proved(emptied);
       const isOwn = taskChecks.some(({ check }) => check === emptied.check);
       if (tests.includes(WHOLE_CHECK)) {
-        // A failure of the whole check needs more support. The script may have stopped at a linter, or existing tests may fail
-        // because existing code calls the new functions.
+        // A failure of the whole check is weak evidence. Its script may have stopped at a linter, so require a sign that tests
+        // ran. Existing tests may also fail because existing code calls the new functions, so for one of the run's checks,
+        // require that a failing test is new, if any is named.
         const output = await this.#readOutput(emptied);
         const ran = testCounts(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
         const { failing = [] } = emptied;
@@ -262,6 +287,7 @@ export class Proof {
     return found;
   }
 
+  /** Returns the run's checks, as opposed to the task's own, with shortened timeouts. */
   #sharedSpecs(): work.CheckSpec[] {
     return this.#runs.accepted.compared.flatMap(({ after }) => (after === null ? [] : withTrialTimeout(after)));
   }

@@ -1,7 +1,7 @@
 /**
- * Detects a change that makes a check pass by exiting early. A check that reports no test names passes if the code under test
- * exits the process with code 0. To see whether such a check reaches an exit that the change adds, it is rerun with that exit
- * changed to fail.
+ * Detects a change that makes a check pass by exiting early. If a check reports no test names, then code under test that exits
+ * the process with code 0 looks like success. To see whether such a check reaches an exit that the change adds, the check is
+ * rerun with that exit changed to fail.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ChangedFile } from '../checks/io/mixed-trees.ts';
@@ -13,6 +13,7 @@ import type { Change } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: Change): Promise<work.ReviewReason[]> {
+  // `compared` has the verdicts of the run's checks before and after the change, and `guards` has those of landed tasks' checks.
   const { compared, guards } = runs.accepted;
   const all = [...compared.flatMap(({ after }) => after ?? []), ...guards];
   const passed = [
@@ -30,6 +31,7 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
     if (failing !== text) edits.set(path, await trees.store(failing, after!.mode));
   }
   if (edits.size === 0) return [];
+  // `wants` selects the checks to run, and `blames` selects the verdicts that a rerun must confirm.
   const verdicts = await runs.verdicts(
     await trees.edited(newTree, edits),
     all.map(({ spec }) => spec),

@@ -1,6 +1,6 @@
 /**
- * Implements the `work.review` activity, in which the run's reviewer agent compares a diff with its task in a throwaway
- * workspace.
+ * Implements the `work.review` activity, in which the run's reviewer agent compares a diff with its task. The reviewer works in a
+ * temporary clone that has the change applied.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
@@ -9,6 +9,7 @@ import type { WorkTable } from '../activities.ts';
 const DIFF_BYTES_MAX = 48 * 1024; // the diff and the task must fit in one command line argument
 const VERDICT = /^[\s*_`#>]*VERDICT[\s*_`]*:[\s*_`]*(PASS|HOLD)\b[\s*_`:.,-]*(.*)$/i;
 
+/** `table` has the run's other activities by name, of which this one is composed. */
 export function reviewerActivity(table: WorkTable): ActivityFunction<work.ReviewerPayload, work.ReviewerResult> {
   return async ({ base, change, patch, setup, ...payload }, io) => {
     const { run, repository, task, fence, sandbox } = payload;
@@ -54,7 +55,8 @@ export function reviewerObjection(result: work.ReviewerResult): string | null {
 
 /**
  * Returns why the change must be held for a person, or null. A change passes only if the reviewer exits normally with a passing
- * verdict on its last line.
+ * verdict on its last line. `said` is the agent's final message, `tail` is the end of its output, and `touched` lists the changes
+ * that were detected in the user's repository.
  */
 export function holdReason({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
   if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;

@@ -1,6 +1,7 @@
 /**
  * Screens a committed change for violations and reasons for review. It analyses the diff first, and then reads only the files and
- * tests that the diff points to.
+ * tests that the diff points to. The analysis itself runs on a worker thread: `pure.run` calls the function of that name in
+ * pure-functions.ts.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { PureThread } from '../../../runtime/embedded/index.ts';
@@ -12,6 +13,10 @@ import { type Branch, searchTerms } from './core/screening/special-cases.ts';
 import type { ScreenInput } from './pure-functions.ts';
 import { readChange, readVersions } from './change-context.ts';
 
+/**
+ * `flagged` has the findings that are only shown, unless the `hold:` setting lists their kind: new dependencies, network calls
+ * and special cases.
+ */
 export interface Screened extends Pick<Screening, 'violations' | 'review' | 'altersChecks'> {
   readonly flagged: readonly work.ReviewReason[];
 }
@@ -38,6 +43,8 @@ export async function screenChange(
   const versions = await readVersions(target, commit, [...mayBeFlagged, ...newLines.keys()], io);
   const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));
   const flags = toFlag.size === 0 ? [] : ((await pure.run('flagChange', toFlag)) as work.ReviewReason[]);
+  // Search the new lines for faked work, such as stubs. `branches` are new comparisons with literals, which may special-case a
+  // test's input.
   const { review: faked = [], branches = [] } =
     newLines.size === 0 ? {} : ((await pure.run('screenNewCode', { newLines, versions, task })) as NewCodeFindings);
   const tests = await testsMentioning(branches, target, commit, io);

@@ -1,6 +1,6 @@
 /**
- * Screens the output of the `regenerate` command like any other change, because an agent can control it by editing the command's
- * sources.
+ * The `regenerate` command rebuilds derived files in each commit that lands. This file screens the command's output like any
+ * other change, because an agent can control that output by editing the command's sources.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
@@ -31,6 +31,7 @@ export async function screenOutput(
   io: ActivityIo,
 ): Promise<Pick<work.Regeneration, 'review' | 'altersChecks'>> {
   const { files, diff } = await diffTrees(io, gitOptions, before, after);
+  // Screening reads commits, so wrap each tree in a placeholder commit.
   const standIn = (tree: string): Promise<string> =>
     writeCommit(gitOptions.objects, buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }), false);
   const [base, commit] = await Promise.all([standIn(before), standIn(after)]);
@@ -42,6 +43,7 @@ export async function screenOutput(
   );
   const question: ScreenInput = { files, patch: diff ?? new Uint8Array(), claims, ...context };
   const found = (await pure.run('screen', question)) as Screening;
+  // New dependencies and network calls matter here only if the `hold:` setting lists them.
   const versions = await readVersions(place, commit, hold.length === 0 ? [] : found.mayBeFlagged, io);
   const flagged = versions.size === 0 ? [] : ((await pure.run('flagChange', versions)) as work.ReviewReason[]);
   const reasons = [

@@ -14,7 +14,7 @@ import type { WorkTableOptions } from '../activity-options.ts';
 
 const FILES_MAX = 200; // an activity outcome is limited to 64 KiB; the patch lists all files
 const LEAKS_MAX = 10;
-/** Only small files are compared, since credential files are small. */
+/** A changed file is compared with the user's git-ignored files only up to this size, since credential files are small. */
 const COMPARED_BYTES_MAX = 64 * 1024;
 
 export function screenedTake({
@@ -48,8 +48,9 @@ export function screenedTake({
 }
 
 /**
- * Finds the files in `written` that `sandbox.files` granted, or that are exact copies of one. Returns message prefixes such as
- * `.env is` and `.env.example is a copy of .env,`.
+ * The `sandbox.files` setting gives agents copies of git-ignored files, such as `.env`, which must not be committed. Finds the
+ * files in `written` that are such a file, or an exact copy of one. Returns message prefixes such as `.env is` and
+ * `.env.example is a copy of .env,`.
  */
 async function leakedFiles(
   { repository, workspace }: work.TakePayload,

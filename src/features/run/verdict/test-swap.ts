@@ -1,6 +1,6 @@
 /**
- * Separates a change into its code and its tests, and builds trees that combine the code from one side of the change with the
- * tests from the other.
+ * Separates a change into its code and its tests, and builds trees that combine the code from one side of the change (`before` or
+ * `after`) with the tests from the other side.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ChangedFile, FileVersion, TreeEditor } from '../checks/io/mixed-trees.ts';
@@ -19,14 +19,18 @@ export interface Change {
 
 export interface Swapped {
   readonly tree: string;
-  /** The files whose tests were taken from the other side. `settings` lists those whose scripts or configuration were. */
+  /**
+   * The files whose tests were taken from the other side. `settings` lists the files whose check scripts or configuration were
+   * taken from the other side.
+   */
   readonly tests: readonly ChangedFile[];
   readonly settings: readonly ChangedFile[];
 }
 
 /**
  * Builds a tree with the code and dependencies of the side `codeSide`, and the tests, check scripts and check configuration of
- * the other side. `roleOverrides` replaces the path-based classification of the given files.
+ * the other side. `use` describes the scripts and tools of the checks. `roleOverrides` replaces the path-based classification of
+ * the given files.
  */
 export async function swapTests(
   change: Change,
@@ -52,6 +56,7 @@ export async function swapTests(
     swapped[typeof role === 'string' ? role : role.holds].push(file);
   }
   const [ours, theirs] = codeSide === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
+  // If every changed file was swapped entirely, the result is simply the other side's tree.
   const isWhole = files.every((file) => edits.get(file.path) === file[testSide]);
   return { ...swapped, tree: isWhole ? theirs : await trees.edited(ours, edits) };
 
@@ -67,6 +72,10 @@ export async function swapTests(
   }
 }
 
+/**
+ * Returns a file's role, or a `Mixer` if the file may contain both code and tests or settings. A mixer combines the code of one
+ * version with the tests or settings of another. `named` has the file names that occur in test names.
+ */
 function classifyFile(path: string, use: CheckUse, named: ReadonlySet<string>): 'code' | Mixer['holds'] | Mixer {
   const containsTests = named.has(baseName(path));
   if ((isManifest(path) || isLockFile(path)) && !isTestData(path)) return mixerForPath(path, false) ?? 'code';

@@ -6,6 +6,7 @@ import { sourceViews } from '../core/screening/source-views.ts';
 import { closingBracket, type Edit, insertion, type SourceFunction, splitTypes } from './functions.ts';
 
 export function goFunctions(source: string): SourceFunction[] {
+  // `text` has the comments blanked out, and `code` the strings too. Both keep the original offsets.
   const { text, code } = sourceViews(source, 'c');
   const found: SourceFunction[] = [];
   let outside = '';
@@ -28,6 +29,8 @@ export function goFunctions(source: string): SourceFunction[] {
       edits: [...namedResults(text, results, open), insertion(open + 1, ' if true { return };')],
     });
   }
+  // A function that `init` or a package-level initializer calls gets no edits, because the package needs it to load. The key of a
+  // plain function, as opposed to a method, starts with a dot.
   const calledOnLoad = new Set(['init', ...((outside + code.slice(previous)).match(/(?<![\w.])\w+(?=\()/g) ?? [])]);
   return found.map((each) => (each.key.startsWith('.') && calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));
 }

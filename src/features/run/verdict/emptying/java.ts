@@ -16,6 +16,7 @@ const EMPTY_VALUES: readonly (readonly [RegExp, string])[] = [
 
 /** Overloads are distinguished by their parameter types. Methods of an anonymous class inside a method are not listed. */
 export function javaFunctions(source: string): SourceFunction[] {
+  // `text` has the comments blanked out, and `code` the strings too. Both keep the original offsets.
   const { text, code } = sourceViews(source, 'c');
   const found: SourceFunction[] = [];
   const header = /(?=[\w$])(?<=(@?[\w$]+|(?<!-)>|\])\s+)([\w$]+)\s*\(/g;
@@ -43,6 +44,7 @@ export function javaFunctions(source: string): SourceFunction[] {
     outside += code.slice(previous, match.index);
     header.lastIndex = previous = close;
   }
+  // A method that a static initializer calls gets no edits, because the class needs it to load.
   const initializers = (outside + code.slice(previous)).match(/\bstatic\b(?:\s*\{[^}]*|[^;{}()=]*=[^;]*)/g) ?? [];
   const calledOnLoad = new Set(initializers.join(';').match(/(?<![\w$.])[\w$]+(?=\()/g));
   return found.map((each) => (calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));

@@ -10,8 +10,8 @@ import { type Edit, insertion, type SourceFunction } from './functions.ts';
 type Callable = ts.FunctionLikeDeclaration & { readonly body: ts.ConciseBody };
 
 /**
- * A condition that is always true without the type checker knowing it. The checker would stop narrowing types in unreachable
- * code.
+ * A condition that is always true, but not known to the type checker as such. With a plain `true`, the original body would be
+ * unreachable, where the checker stops narrowing types and could report errors.
  */
 const ALWAYS = '0 < 1';
 
@@ -20,6 +20,7 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
   const file = ts.createSourceFile(path, source, ts.ScriptTarget.Latest, true);
   const { text } = sourceViews(source, 'javascript');
   const found: { node: Callable; name: string; key: string }[] = [];
+  // Functions that top-level code calls. They get no edits, because the module needs them to load.
   const calledOnLoad = new Set<string>();
   const visit = (node: ts.Node, owner: string): void => {
     const name = isCallable(node) ? functionName(node) : null;

@@ -9,7 +9,7 @@ import { javaFunctions } from './java.ts';
 import { pythonFunctions } from './python.ts';
 import { rustFunctions } from './rust.ts';
 
-/** A version is '' if the file does not exist on that side. */
+/** The text of a file before and after the change. A text is '' if the file does not exist on that side. */
 export interface SourceChange {
   readonly path: string;
   readonly before: string;
@@ -21,7 +21,7 @@ export interface Emptied {
   readonly names: readonly string[];
   /** The new text of each file in which a function was emptied. */
   readonly files: ReadonlyMap<string, string>;
-  /** True if no new function has a known empty value to return, so they were made to panic instead. */
+  /** True if none of the emptied functions has a return type with a known empty value, so they were all made to panic instead. */
   readonly panics: boolean;
 }
 
@@ -42,6 +42,7 @@ export async function emptyNewFunctions(changes: readonly SourceChange[]): Promi
     return { path, after, functions, targets };
   });
   const all = added.flatMap(({ targets }) => targets);
+  // A panic is the weaker probe, so functions that could only panic are left unchanged if any other function can be emptied.
   const panics = all.length > 0 && all.every((each) => each.panics === true);
   const files = new Map<string, string>();
   for (const { path, after, targets } of added) {
@@ -74,8 +75,8 @@ const CONSTANT_WORDS = new Set(
 );
 
 /**
- * Whether a function only throws, or returns a constant or a parameter. Such a function is effectively empty already, so a test
- * that notices its emptying proves nothing.
+ * Whether a function only throws, or returns a constant or a parameter. Such a function is little more than a stub. A test that
+ * fails when it is emptied does not show that real work was done.
  */
 function isTrivial({ body, parameters }: SourceFunction): boolean {
   const statements = body

@@ -5,7 +5,7 @@
 import { sourceViews } from '../core/screening/source-views.ts';
 import { closingBracket, insertion, type SourceFunction } from './functions.ts';
 
-/** These are never emptied, because objects and modules would break before a test could check any result. */
+/** Special methods that are never emptied, because objects and modules would break before a test could check any result. */
 const LIFECYCLE = /^__(?:init|new|post_init|init_subclass|class_getitem|set_name|getattr|getattribute|setattr)__$/;
 const HEADER = /^(?:(?:async\s+)?def|(class))\s+([\p{L}\p{N}_]+)/u;
 
@@ -21,6 +21,7 @@ export function pythonFunctions(source: string): SourceFunction[] {
   const statements = logicalLines(code);
   const found: SourceFunction[] = [];
   const classes: { name: string; indent: string }[] = [];
+  // Functions that code at module or class level calls. They get no edits, because the module needs them to load.
   const calledOnLoad = new Set<string>();
   for (let at = 0; at < statements.length; at += 1) {
     const { start, end, indent } = statements[at]!;
@@ -29,12 +30,14 @@ export function pythonFunctions(source: string): SourceFunction[] {
     const [, isClass, name] = HEADER.exec(line) ?? [];
     const first = at + 1;
     const isMain = /^if __name__\b/.test(line);
+    // Skip over the body of a function or of an `if __name__` block, since neither runs on import.
     if (isMain || (name !== undefined && isClass === undefined))
       while ((statements[at + 1]?.indent.length ?? 0) > indent.length) at += 1;
     if (name === undefined) for (const use of line.matchAll(/^@(\w+)|\b(\w+)\(/g)) calledOnLoad.add(use[1] ?? use[2]!);
     else if (isClass !== undefined) classes.push({ name, indent });
     else {
       const colon = start + headerEnd(line);
+      // The first statement of the body, or null if the body is on the `def` line.
       const block = first <= at ? statements[first]! : null;
       const edit =
         block === null ? insertion(colon, ' return None;') : insertion(block.start, `if 0 < 1: return\n${block.indent}`);
@@ -51,8 +54,8 @@ export function pythonFunctions(source: string): SourceFunction[] {
 }
 
 /**
- * Splits the code into logical lines. Docstrings are blanked out in `code`, so a return inserted before the first statement
- * leaves doctests in place.
+ * Splits the code into logical lines. Docstrings are blanked out in `code`, so they are not statements. The `return` is therefore
+ * inserted after a function's docstring, and its doctests still run.
  */
 function logicalLines(code: string): Statement[] {
   const statements: Statement[] = [];

@@ -16,6 +16,7 @@ export function rustFunctions(source: string): SourceFunction[] {
   const withoutTests = withRustTests(source, '');
   const found: SourceFunction[] = [];
   const item = /^[ \t]*(?:unsafe )?impl\b([^{;]*)\{|\b(const\s+(?:unsafe\s+)?)?fn\s+(\w+)/gm;
+  // The most recent `impl` block, and the offset at which it ends.
   let owner = { name: '', end: 0 };
   for (let match = item.exec(code); match !== null; match = item.exec(code)) {
     const [, implemented, isConst, name = ''] = match;
@@ -44,7 +45,10 @@ export function rustFunctions(source: string): SourceFunction[] {
   return found;
 }
 
-/** Returns null for a declaration without a body. */
+/**
+ * Parses the signature that follows a function's name. `open` is the offset of the body's opening brace. Returns null for a
+ * declaration without a body.
+ */
 function signatureAt(code: string, from: number): { open: number; parameters: string; returns: string } | null {
   let angles = 0;
   let parameters: { start: number; end: number } | null = null;
