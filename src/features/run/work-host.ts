@@ -1,6 +1,6 @@
 /**
- * The host of one run on this machine. It runs the `work` actor with real activities, and keeps a projection of its records, so
- * that callers see only committed state.
+ * The host of one run on this machine. It runs the run's actor, `WorkActor`, with real activities. It also keeps a projection, an
+ * in-memory copy of the actor's committed records, so that callers see only committed state.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -35,7 +35,8 @@ export interface WorkHostOptions extends ActivitiesOptions {
 }
 
 /**
- * Returns the realm and id of a run's host. An existing store decides them, so they survive moving or restoring the repository.
+ * Returns the realm and id of a run's host. They are derived from the repository's path, unless the run's store already has them.
+ * That way they survive moving or restoring the repository.
  */
 export function runHostIdentity(repository: string, run: string): { readonly realm: string; readonly host: string } {
   const store = repositoryPlaces(repository).store(run);
@@ -80,7 +81,8 @@ export class WorkHost {
       label: `run/${run}`,
       peers: 'none',
       activities,
-      // Starting the run authorizes its actor's activities. No other rule exists, so the policy gate denies everything else.
+      // Starting the run authorizes the activities of its actor, whose name is `WORK_ROOM`. No other rule exists, so the policy
+      // gate denies everything else.
       rules: [{ kind: 'effect', name: `${work.WORK_ROOM}.*`, principal: `host:${realm}/${host}/${work.WORK_ROOM}` }],
       halts,
       scopes,
@@ -93,7 +95,8 @@ export class WorkHost {
   }
 
   /**
-   * Arms `settled`. Call it after the opening message, because a stopped run that was just opened would otherwise settle at once.
+   * Allows `settled` to resolve. Call it after sending the message that starts or resumes the run. Otherwise a stopped run that
+   * was just reopened would settle at once.
    */
   awaitSettled(): void {
     this.#awaiting = true;
@@ -112,7 +115,7 @@ export class WorkHost {
   /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
   async send<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#name;
-    // These messages are automatic and can come in bursts, so they are not attributed to the operator.
+    // Skein sends these three kinds of message by itself, sometimes in bursts, so they are not attributed to the operator.
     const sourceField = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
       ? {}
       : { source: `agent:${realm}/operator` };

@@ -1,6 +1,6 @@
 /**
- * Runs checks on trees that combine the code of one version with the tests of another, for verifying a change. All runs use the
- * verdict cache.
+ * Runs checks on trees that combine the code of one version with the tests of another, for verifying a change. Verdicts come from
+ * the cache where possible.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
@@ -11,21 +11,30 @@ import { previousFailures } from './core/test-review.ts';
 import { readCheckUse } from '../checks/check-use.ts';
 import type { Change } from './test-swap.ts';
 
+/** How to run the checks on one tree. `wants` selects the checks whose verdicts are needed. */
 export interface Trial {
   readonly wants: (spec: work.CheckSpec) => boolean;
   /** Whether a verdict must be confirmed by a rerun before it counts. */
   readonly blames: (verdict: Verdict) => boolean;
-  /** The verdict to compare with. An unstable test that passed there is rerun if it fails. */
+  /**
+   * Returns the verdict to compare a check with. If a test that is known to be unstable passed in that verdict and fails now, it
+   * is rerun.
+   */
   readonly before?: (check: string) => Verdict | undefined;
   /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
 }
 
+/**
+ * The trial runs for one change. `accepted` has the change's verdicts so far, and `flaky` collects the tests that turn out to be
+ * flaky.
+ */
 export class TrialRuns {
   readonly accepted: Accepted;
   readonly io: ActivityIo;
   readonly flaky: string[] = [];
   readonly #checks: Checks;
+  /** Tests that were unstable in the baseline, but failed in every run on a trial tree. Their failures do count. */
   readonly #persistent = new Set<string>();
   #trees: Promise<TreeEditor> | null = null;
 

@@ -11,6 +11,7 @@ import { ignoredMatching } from './io/environment/granted-files.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
 
+/** The granted paths to read, and the local services to reach, split into TCP ports and Unix sockets. */
 export interface Grants {
   /** Absolute paths. */
   readonly read: readonly string[];
@@ -22,6 +23,7 @@ export interface Grants {
 const ENTRIES_MAX = 256;
 const ENTRY_LENGTH_MAX = 4096;
 const PORT = /^(?:(?:localhost|127\.0\.0\.1|\[::1\])?:)?(\d+)$/i;
+/** How each list is named in error messages: its key in skein.yaml and its flag. */
 const SETTINGS = {
   read: 'sandbox.read (--sandbox-read)',
   files: 'sandbox.files (--sandbox-file)',
@@ -67,7 +69,7 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
   return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
 }
 
-/** Returns a note for each agent whose cloud provider has a credentials folder on this machine that the sandbox will hide. */
+/** Returns a note for each kind of agent that logs in through a cloud provider whose credentials folder the sandbox will hide. */
 export function hiddenLoginNotes(
   {
     agents,
@@ -84,6 +86,7 @@ export function hiddenLoginNotes(
     [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap((agent) => presetForAgent(agent)?.name ?? []),
   );
   return [...presets].flatMap((name) => {
+    // `seen` is the environment variable that indicates such a login, and `hidden` is the provider's folder, starting with `~`.
     const { seen, hidden } = detectLogin(name, env);
     const folder = hidden === null ? null : realPath(join(env.HOME ?? homedir(), hidden.slice('~'.length)));
     if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) return [];
@@ -91,6 +94,7 @@ export function hiddenLoginNotes(
   });
 }
 
+/** What is wrong with one entry: it is malformed (`usage`), or names something that does not exist (`missing`). */
 interface Fault {
   readonly kind: Problem['kind'];
   readonly text: string;

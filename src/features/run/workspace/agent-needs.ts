@@ -11,7 +11,7 @@ import { LoopDetector } from '../../../core/budget/loop.ts';
 import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
-/** Refs that Skein itself moves while an agent runs, which the check ignores. */
+/** Refs that Skein itself moves while an agent runs. They are ignored when looking for changes to the user's repository. */
 const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
 
 export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentActivityDependencies {
@@ -28,6 +28,7 @@ export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTa
       const detector = new LoopDetector();
       return { feed: (line) => detector.push(line) !== null };
     },
+    // Records the repository's state now, and returns a function that lists what has changed since.
     watch: async (repository) => {
       const before = await fingerprint({ exec: direct }, repository);
       return async () => [...compareFingerprints(before, await fingerprint({ exec: direct }, repository), RUNTIME_REFS)];

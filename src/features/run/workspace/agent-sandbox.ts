@@ -1,7 +1,7 @@
 /**
- * Checks, before any money is spent, whether an agent's own sandbox can start. Outside Skein's full sandbox, Codex runs every
- * command in bubblewrap. Where namespaces are forbidden, each command fails but Codex still reports success, having changed
- * nothing.
+ * Checks, before any money is spent, whether an agent's own sandbox can start. When Skein's full sandbox is not in use, the Codex
+ * agent runs every command in its own sandbox, bubblewrap, which needs Linux user namespaces. Where those are forbidden, each
+ * command fails but Codex still reports success, having changed nothing.
  */
 import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -28,7 +28,8 @@ export async function agentSandboxProblem(
   if (agent === undefined || working.has(agent.argv[0]!)) return null;
   const program = agent.argv[0]!;
   const restrictions = readRestrictions();
-  // As root, Skein's sandbox works without a user namespace, but bubblewrap still needs one.
+  // Skip the trial if namespaces are known to be allowed. It is not enough that Skein's sandbox works: as root it needs no user
+  // namespace, but bubblewrap still does. So no sysctl may restrict them either.
   const isAllowed = (await detectSandbox()).mode === 'full' && restrictions.sysctl === null;
   const failure = isAllowed ? undefined : await trySandbox(program);
   if (failure === undefined) {

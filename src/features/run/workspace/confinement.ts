@@ -1,6 +1,10 @@
 /**
  * Determines what the sandboxed programs of a run can access: the user's repository and tools without their secrets, Skein's own
- * code, temporary writable overlays ("layers") on dependencies and build caches, and explicit grants.
+ * code, dependencies, build caches, and what the user grants explicitly.
+ *
+ * Dependencies and caches are exposed through "layers". A layer is an overlay mount that lets a program write to a directory and
+ * discards the writes afterwards. `places.prepared` is the directory in which Skein keeps installations and caches for all runs
+ * of the repository.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -39,11 +43,14 @@ export function confiner({
     ...io,
     exec: async (argv, { sandbox: requested, ...options }) => {
       if (requested === undefined) return io.exec(argv, { ...options, label });
-      // This is checked when a run starts, but the run may be resumed on another machine or have remote workers.
+      // An agent's own sandbox is already tested when a run starts. Test it again, because the run may be resumed on another
+      // machine or have remote workers.
       const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], requested.mode);
       if (blocked !== null)
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
+      // The survey lists the dependency directories, secrets and build manifests in the user's working tree.
       const found = await surveyed(repository);
+      // Where layers are unavailable, the program uses private copies of the dependencies instead.
       const copies = await withPrivateCopies(options, requested, { repository, prepared: places.prepared });
       const { read, ports, sockets } = resolveGrants(access, repository);
       const store = join(places.prepared, 'caches');
@@ -93,8 +100,8 @@ function dependencyLayers(repository: string, found: RepositorySurvey, places: P
 }
 
 /**
- * Replaces a hidden ~/.npmrc with a copy without secrets. npm still needs its registries, because its cache is keyed by their
- * addresses.
+ * If the sandbox hides ~/.npmrc, returns the variable that points npm at a copy without secrets. npm still needs the registry
+ * addresses in that file, because its cache is keyed by them.
  */
 function publicNpmSettings(hidden: readonly string[], store: string): Record<string, string> {
   const userConfig = realPath(

@@ -1,6 +1,6 @@
 /**
- * Redirects a program to its checkout's private copies of the dependencies. This protects the user's installed packages where the
- * sandbox cannot put a temporary overlay on them.
+ * Redirects a program to its checkout's private copies of the dependencies. Normally the sandbox protects the user's installed
+ * packages with an overlay mount that discards writes. The copies are for sandboxes that have no such overlays.
  */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
@@ -16,6 +16,10 @@ export interface Redirected {
   readonly writable: readonly string[];
 }
 
+/**
+ * Copies the Python environments that the program's variables refer to, and rewrites the variables. `prepared` is the cache
+ * directory that holds the copies.
+ */
 export async function withPrivateCopies(
   { cwd, env }: Pick<ExecOptions, 'cwd' | 'env'>,
   sandbox: Sandbox,
@@ -37,13 +41,15 @@ export async function withPrivateCopies(
   const moved: (readonly [from: string, to: string])[] = [];
   // oxlint-disable-next-line no-await-in-loop -- they take turns anyway
   for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
+  // Make each copy import the repository's own packages from this checkout, not from the user's working tree.
   await Promise.all(moved.map(([, copy]) => hookIntoCopy(copy, tree, repository)));
   const redirect = (path: string): string => {
     const [from, to] = moved.find(([directory]) => within(path, directory)) ?? ['', ''];
     const copy = to + path.slice(from.length);
     return path !== env.HOME && from !== '' && existsSync(copy) ? copy : path;
   };
-  // Make pnpm and uv copy packages. By default they hard-link to their store, and thereby to the user's installed files.
+  // Make pnpm and uv copy packages. By default they hard-link to their store, so a write would also change the user's installed
+  // files.
   const copyModeEnv = {
     ...(existsSync(join(tree, 'pnpm-lock.yaml'))
       ? { npm_config_package_import_method: 'clone-or-copy', pnpm_config_package_import_method: 'clone-or-copy' }

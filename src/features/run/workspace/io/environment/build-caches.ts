@@ -1,7 +1,8 @@
 /**
  * Gives checks and agents warm build caches without letting one program change what another will read. A program starts from the
- * user's caches and from a "seed" cache, which only the baseline checks (run on the user's own commit) add to. Its own writes go
- * to a throwaway overlay ("layer") or a copy.
+ * user's caches and from a "seed" cache that Skein keeps. Only the baseline checks add to the seed, because they run on the
+ * user's own commit. A program's own writes go to a copy of the cache, or to a "layer": an overlay mount that is discarded
+ * afterwards.
  */
 import { createHash } from 'node:crypto';
 import { constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync } from 'node:fs';
@@ -21,13 +22,16 @@ export interface CacheContext {
   /** The directory that keeps this repository's seed caches between runs. */
   readonly store: string;
   readonly repository: string;
-  /** Names of the build manifests found in the repository, such as `go.mod` (see `Survey.manifests`). */
+  /** Names of the build manifests found in the repository, such as `go.mod`. */
   readonly manifests: ReadonlySet<string>;
   /** The user's environment. */
   readonly env: Env;
 }
 
-/** Additions to a program's exec options. */
+/**
+ * Additions to a program's exec options. `layers` are directories to overlay. `caches` are overlays that can also merge in a
+ * seed, and whose writes are collected in a scratch directory.
+ */
 export interface WarmCaches {
   readonly env: Record<string, string>;
   readonly layers: string[];
@@ -54,7 +58,8 @@ export async function warmCaches(context: CacheContext, options: SandboxedExecOp
   const warm: WarmCaches = { env: {}, layers: [], caches: [], afterwards: [] };
   const temp = options.env.TMPDIR;
   if (temp === undefined || context.manifests.size === 0) return warm;
-  // An earlier program may have replaced the directory with a link, and copies into it are made outside the sandbox.
+  // An earlier program may have replaced `temp` with a symbolic link. Caches are copied into it from outside the sandbox, so it
+  // must still resolve to a directory that the sandbox lets the program write to.
   if (!options.sandbox.writable.some((directory) => within(realPath(temp) ?? '', realPath(directory) ?? directory))) return warm;
   if (options.sandbox.mode === 'full' && (await hasLayers())) layerDownloadCaches(context, options, temp, warm);
   if (context.manifests.has('go.mod')) await warmGoCache(context, options, temp, warm);
@@ -77,6 +82,7 @@ function layerDownloadCaches(
   const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
   const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
   const goPath = env.GOPATH?.split(delimiter)[0] || join(home, 'go');
+  // For each tool: the manifests that indicate it, the variable that locates its cache, and the usual location.
   const known: readonly (readonly [files: readonly string[], variable: string | null, usual: string])[] = [
     [['package.json'], 'npm_config_cache', env.NPM_CONFIG_CACHE ?? join(home, '.npm')],
     [isYarnClassic(repository) ? ['package.json'] : [], 'YARN_CACHE_FOLDER', join(cache, 'yarn')],
@@ -92,6 +98,7 @@ function layerDownloadCaches(
   for (const [files, variable, defaultPath] of known) {
     if (!files.some((file) => manifests.has(file))) continue;
     const given = variable === null ? undefined : options.env[variable];
+    // Skein's default is an empty cache under `temp`. Replace that with the user's cache, but keep any other value.
     const isDefault = given === undefined || within(given, join(temp, 'cache'));
     const path = isDefault ? (env[variable ?? ''] ?? defaultPath) : given;
     if (!isAbsolute(path) || entryAt(realPath(path) ?? path)?.isDirectory() !== true) continue;
@@ -132,15 +139,18 @@ async function warmGoCache(
   temp: string,
   warm: WarmCaches,
 ): Promise<void> {
+  // Skein's default GOCACHE is inside `temp`. Any other value was passed through by the user.
   const own = given.GOCACHE ?? '';
   const isPassed = !within(own, temp);
   if (!isAbsolute(own) || (isPassed && sandbox.mode !== 'full')) return;
   const seed = openGoSeed(store);
   if (sandbox.mode !== 'full') {
-    warm.env.GOCACHE = seed; // these modes do not isolate programs anyway, and the user's cache must not be written to
+    // The weaker sandbox modes do not isolate programs anyway, so they share the seed and leave the user's cache alone.
+    warm.env.GOCACHE = seed;
     return;
   }
   const seeds = sandbox.seedsCaches === true;
+  // Overlay the user's cache and the seed. The program's writes end up in `scratch/upper`.
   if (await layersOnDisk(store)) {
     if (isPassed) mkdirSync(own, { recursive: true });
     const userCache = isPassed ? own : userGoCache(env);
@@ -174,6 +184,7 @@ function userGoCache(env: Env): string {
 
 const opened = new Set<string>();
 
+/** Returns the directory of the Go seed. On first use in this process, it creates the seed and removes its expired entries. */
 function openGoSeed(store: string): string {
   const seed = join(store, 'go-build');
   if (opened.has(seed) && existsSync(seed)) return seed;
@@ -187,7 +198,8 @@ function openGoSeed(store: string): string {
   // Disable cached test results, by writing the file of `go clean -testcache` with the maximum timestamp. Go does not track files
   // that a test's subprocess or a service reads, so a cached result cannot be trusted.
   write('testexpire.txt', '9223372036854775807\n');
-  // Otherwise each program would trim the user's cache into its own overlay.
+  // Record that the cache was just trimmed. Otherwise each program would spend time trimming the user's cache inside its own
+  // overlay.
   write('trim.txt', String(Math.floor(Date.now() / 1000)));
   return seed;
 }
@@ -221,7 +233,8 @@ async function warmCargoTarget(
   if (sandbox.seedsCaches === true)
     warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
   if (!tryCreateDirectory(target)) return;
-  // Libraries often have no committed lock file. The whole seed is copied then, since it contains only third-party crates.
+  // Libraries often have no committed lock file, so `locked` may be empty. The whole seed is copied then, since it contains only
+  // third-party crates. If there is no seed yet, the crates come from the user's target directory.
   const inRepository = join(context.repository, relative(top, root));
   const locked = await thirdPartyCrates(root);
   const seed = newestSeed(seeds);
@@ -237,8 +250,8 @@ async function warmCargoTarget(
 }
 
 /**
- * Creates the directory and returns true for the first program in a checkout. Later programs may have modified it, so nothing is
- * copied into it again.
+ * Creates the directory, and returns false if that fails because it already exists. Only the first program in a checkout gets
+ * true. An existing directory may have been modified by a program, so nothing is copied into it again.
  */
 function tryCreateDirectory(directory: string): boolean {
   try {

@@ -4,8 +4,9 @@
  * Cargo considers a local crate up to date if its sources are older than its last build, even a build of another checkout. Local
  * crates and final binaries are therefore never copied. Crates from a registry or a git commit are immutable, so they are safe.
  *
- * Build units from different builds are never mixed. Two builds of a crate can have the same name but different contents, which
- * Cargo accepts as up to date and rustc then rejects ("can't find crate").
+ * A "build unit" is one compilation of a crate. Its files are named `<crate>-<hash>`, and its entry in `.fingerprint` tells Cargo
+ * whether it is up to date. Units from different builds are never mixed. Two builds of a crate can have the same name but
+ * different contents, which Cargo accepts as up to date and rustc then rejects ("can't find crate").
  */
 import { constants, readFileSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
@@ -102,8 +103,8 @@ function unitsIn(target: string, crates: ReadonlySet<string> | null): [profile: 
 }
 
 /**
- * Returns the path and content of each finished unit's hash file, which Cargo writes beside the `.json` file without an
- * extension.
+ * Returns one string for each finished build unit, with the path and content of its fingerprint file. Cargo writes that file
+ * beside the unit's `.json` file, under the same name without the extension.
  */
 function fingerprintsIn(target: string, crates: ReadonlySet<string> | null): string[] {
   return unitsIn(target, crates)

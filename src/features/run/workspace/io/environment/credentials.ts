@@ -28,6 +28,7 @@ const LOCATION_VARIABLES = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
   'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
 );
+/** Environment variables that name a file with Skein's own token for a git host or an issue tracker. */
 const TOKEN_FILES = ['SKEIN_FORGE_TOKEN_FILE', 'LINEAR_API_KEY_FILE'];
 /**
  * Package manager settings. Offline builds need some of them, such as mirrors, so a file is hidden only if it contains a secret.
@@ -74,9 +75,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
 }
 
 /**
- * Lists the token files of forges and issue trackers. The parent directory should be hidden too, or a token rotated while an
- * agent runs would become visible. `directory` is null if it cannot be hidden because it contains the home directory,
- * `repository` or system files.
+ * Lists the token files of git hosts and issue trackers, each with the parent `directory` to hide. If only the file were hidden,
+ * a token that is rotated while an agent runs would become visible. `directory` is null if it cannot be hidden because it
+ * contains the home directory, `repository` or system files.
  */
 export function tokenFiles(env: Env, repository: string): { readonly file: string; readonly directory: string | null }[] {
   const needed = [...homeDirectories(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map(
@@ -90,7 +91,7 @@ export function tokenFiles(env: Env, repository: string): { readonly file: strin
 }
 
 /**
- * Lists the user's package manager settings and logins, which a dependency installation needs in its sandbox's `readable` list.
+ * Lists the files with the user's package manager settings and logins. The sandbox must let a dependency installation read them.
  */
 export function registryConfiguration(env: Env): string[] {
   const paths = homeDirectories(env).flatMap((home) => [
@@ -120,7 +121,7 @@ function baseDirectories(override: string | undefined, fallback: string): string
   return override !== undefined && isAbsolute(override) && override !== fallback ? [override, fallback] : [fallback];
 }
 
-/** Returns HOME, plus the account's home directory if that differs, because ssh reads the latter. */
+/** Returns HOME, plus the account's home directory if that differs, because ssh ignores HOME. */
 function homeDirectories(env: Env): string[] {
   const home = env.HOME ?? homedir();
   try {
@@ -136,6 +137,6 @@ function fileMatches(path: string, pattern: RegExp): boolean {
   try {
     return entry.size > SETTINGS_BYTES_MAX || pattern.test(readFileSync(path, 'utf8'));
   } catch {
-    return false; // then the sandboxed program cannot read it either
+    return false; // if this process cannot read the file, the sandboxed program cannot either
   }
 }

@@ -25,7 +25,7 @@ export interface ChildEnv {
 
 const ALLOWED = new Set([
   'HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG', 'LANGUAGE', 'TZ', 'COLUMNS',
-  'TERM', // kept because with `dumb`, Node's readline ignores keys and tests of prompts fail
+  'TERM', // passed on, because with TERM=dumb Node's readline ignores keys, and tests of interactive prompts fail
   // Locations of installed language tools. None of these contains a credential.
   'NVM_DIR', 'NVM_BIN', 'VOLTA_HOME', 'FNM_DIR', 'FNM_MULTISHELL_PATH', 'ASDF_DIR', 'ASDF_DATA_DIR', 'MISE_DATA_DIR', 'PNPM_HOME', 'BUN_INSTALL',
   'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'RUSTUP_AUTO_INSTALL', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',
@@ -115,7 +115,7 @@ function cachedToolLocations(from: Readonly<Record<string, string | undefined>>)
 
 /**
  * Returns the user's PATH without relative entries and without the `node_modules/.bin` directories that `npx` and `npm run`
- * prepend. Those would expose the user's copy of a workspace package instead of the clone's.
+ * prepend. In a monorepo, those directories would run the user's version of a local package instead of the clone's version.
  */
 export function userPath(from: Readonly<Record<string, string | undefined>>, node: string = process.execPath): string {
   const kept = (from.PATH ?? '/usr/local/bin:/usr/bin:/bin')

@@ -1,4 +1,7 @@
-/** Copies the git-ignored files that the user names under `sandbox.files`, and generated version files, into checkouts and workspaces. */
+/**
+ * Copies git-ignored files from the user's working tree into the checkouts of checks and agents. These are the files that the
+ * user grants under the setting `sandbox.files`, and generated version files such as `_version.py`.
+ */
 import { createHash } from 'node:crypto';
 import { constants, createReadStream } from 'node:fs';
 import { copyFile, mkdir, stat } from 'node:fs/promises';
@@ -22,7 +25,7 @@ export async function ignoredMatching(repository: string, pattern: string): Prom
     `:(glob)${glob}`,
     `:(glob)${glob}/**`,
   ]);
-  // `**/.env` means the user's files, not those shipped inside a package.
+  // A pattern such as `**/.env` means the user's own files, so skip `node_modules` unless the pattern mentions it.
   const skipped = glob.includes('node_modules') ? /(?:^|\/)\.skein\// : /(?:^|\/)(?:\.skein|node_modules)\//;
   const paths = listed.filter((path) => !skipped.test(path));
   const found = await Promise.all(paths.map((path) => stat(join(repository, path)).catch(() => null)));
@@ -50,7 +53,10 @@ export function grantedFiles(repository: string, access: work.Access | undefined
   return listing;
 }
 
-/** Copies the files into `tree`, without overwriting existing ones. Call it before any program runs there. */
+/**
+ * Copies the granted files and version files into the checkout `tree`, without overwriting existing files. Call it before any
+ * program runs there.
+ */
 export async function copyGrantedFiles(repository: string, tree: string, access: work.Access | undefined): Promise<void> {
   const generated = (await presentVersionFiles(repository)).filter((path) => entryAt(dirname(join(tree, path))) !== null);
   for (const path of [...(await grantedFiles(repository, access)), ...generated]) {
@@ -81,7 +87,10 @@ async function presentVersionFiles(repository: string): Promise<string[]> {
   return (await versionFiles(repository)).filter((path) => entryAt(join(repository, path))?.isFile() === true);
 }
 
-/** A change may have replaced a directory with a link, and a copy must not follow it out of the tree. */
+/**
+ * Whether every existing parent of `path` is a real directory. A change may have replaced a directory with a symbolic link, and a
+ * copy must not follow that link out of the tree.
+ */
 function hasPlainParents(tree: string, path: string): boolean {
   const parent = posix.dirname(path);
   return parent === '.' || (hasPlainParents(tree, parent) && entryAt(join(tree, parent))?.isDirectory() !== false);

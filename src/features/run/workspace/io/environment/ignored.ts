@@ -19,7 +19,7 @@ const NOISE =
   /(?:^|\/)(?:node_modules|\.venv|venv|__pycache__|\.pytest_cache|\.mypy_cache|\.ruff_cache|\.tox|\.git|\.idea|\.vscode|coverage|\.nyc_output|\.cache|\.turbo|\.next\/cache|target|\.DS_Store|Thumbs\.db)\/?$|\.(?:log|pyc|tsbuildinfo|swp|lcov)$|~$|(?:^|\/)\.skein\//;
 const SECRET =
   /^\.env(?:\..+)?$|^\.npmrc$|^\.netrc$|\.(?:pem|key|p12|pfx|keystore|jks)$|credential|secret|^id_(?:rsa|ed25519|ecdsa)/i;
-/** Enough for the user to recognise what is missing. */
+/** The most files to list, which is enough for the user to recognise what is missing. */
 const FILES_MAX = 50;
 
 export async function listMissingIgnoredFiles(
@@ -51,12 +51,16 @@ export function formatMissingFilesHint(ignored: readonly IgnoredFile[]): string 
   return `a fresh clone has no git-ignored files; your working tree has ${shown.join(', ')}${more}. If a check needs one, name it under \`sandbox.files\` or create it with \`setup:\` in skein.yaml (for example \`setup: npm run build\`)`;
 }
 
-/** Files generated at install time from git tags or a tool's version, so a code change cannot make a copy stale. */
+/**
+ * Matches "version files", which are generated at install time from git tags or a tool's version. They are safe to copy into a
+ * clone, because a code change cannot make them stale.
+ */
 const VERSION_FILE = /(?:^|\/)(?:_{0,2}(?:scm_)?version_{0,2}\.(?:pyi?|[cm]?[jt]s|go)|next-env\.d\.ts)$/;
 const VERSION_BYTES_MAX = 16 * 1024;
 const NAMES_SECRET = /token|secret|passw|credential|(?:api|access|private)[ _-]?key|:\/\/[^/\s]+@/i;
 /**
- * How long a listing is cached. A run needs it for every checkout, but a long-lived server must notice the user's next install.
+ * How long the list of version files is cached. A run needs the list for every checkout, but a long-lived server must notice the
+ * user's next install.
  */
 const LISTING_MS = 60_000;
 const versionListings = new Map<string, { readonly at: number; readonly paths: Promise<string[]> }>();
@@ -71,7 +75,8 @@ export function versionFiles(top: string): Promise<readonly string[]> {
 }
 
 async function listVersionFiles(top: string): Promise<string[]> {
-  // Use only `.gitignore` files. A checkout lacks the user's private ignore rules, and would treat the copy as part of a change.
+  // Use only `.gitignore` files. A checkout lacks the user's private ignore rules, so a file that only those rules ignore would
+  // become part of the agent's change.
   const options = ['--others', '--ignored', '--exclude-per-directory=.gitignore', '--directory'];
   const listed = await listFiles(top, options).catch((): string[] => []);
   const directories = listed.filter((path) => path.endsWith('/'));

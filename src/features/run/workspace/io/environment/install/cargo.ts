@@ -23,6 +23,7 @@ export const provideCargo: Installer = async (request) => {
   if (changed.length === 0) return {};
   const directories = [...new Set(manifests.map(parentDirectory))];
   const isBelow = (path: string, directory: string): boolean => directory === '' || path.startsWith(`${directory}/`);
+  // The outermost directories that have a Cargo manifest.
   const roots: string[] = [];
   for (const root of directories.filter((each) => !directories.some((other) => other !== each && isBelow(each, other)))) {
     const settings = await Promise.all(
@@ -34,6 +35,7 @@ export const provideCargo: Installer = async (request) => {
     'cargo',
     ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
   ]);
+  // The result that makes the checkout use the installation in `directory`. Installations are cached by `key`.
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { CARGO_HOME: directory },
     directories: [directory],
@@ -42,9 +44,11 @@ export const provideCargo: Installer = async (request) => {
   if (known !== null) return using(known);
 
   const home = request.env.CARGO_HOME ?? join(userHome(request), '.cargo');
+  // Try an offline fetch from the user's cache first. Download only if that fails for lack of network access.
   for (const root of roots.filter((each) => changed.some((path) => isBelow(path, each)))) {
     const host = /^host: (\S+)/m.exec((await runPackageManager(request, { argv: ['cargo', '-vV'], network: false })).stdout)?.[1];
-    if (host === undefined) return {}; // the checks will report a missing cargo, and any error unrelated to the cache
+    // Cargo is missing, which the checks will report; errors unrelated to the cache are also left to them.
+    if (host === undefined) return {};
     const { ok, output } = await fetchCrates(request, root, {
       argv: ['--offline', '--target', host],
       caches: [home],
