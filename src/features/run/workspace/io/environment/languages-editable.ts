@@ -1,8 +1,13 @@
 /**
- * Redirects an editable Python install from the user's working tree to a checkout, with a startup hook. PYTHONPATH alone is not
- * enough: Python would still find, in the user's tree, a module that the change deletes or a package that the install maps to a
- * differently named directory. Python ignores PYTHONPATH when started with `-I` or an empty environment, so the hook is also
- * placed in site-packages if the checkout has an overlay or a private copy of that directory.
+ * An editable Python install (`pip install -e`) makes Python import a package from the user's working tree. This file redirects
+ * such imports to a checkout, with a hook that runs when Python starts. In the hook, `SOURCE` is the user's working tree and
+ * `CLONE` is the checkout.
+ *
+ * Putting the checkout on PYTHONPATH is not enough. Python would still find two things in the user's tree: a module that the
+ * change deletes, and a package that the install maps to a differently named directory.
+ *
+ * The hook is normally loaded through PYTHONPATH, which Python ignores when started with `-I` or an empty environment. So the
+ * hook is also placed in site-packages, if that can be done without changing the user's files.
  */
 import { mkdtemp, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -52,7 +57,10 @@ for name, module in list(sys.modules.items()):
             paths[:] = map(moved, paths)
 `;
 
-/** Python imports `sitecustomize` after the `.pth` files. Skein's module shadows any existing one, so it runs that one too. */
+/**
+ * Python imports `sitecustomize` after the `.pth` files. Skein's `sitecustomize` module hides any that the user has, so this code
+ * runs the user's module too.
+ */
 const NEXT_SITECUSTOMIZE = `
 here = os.path.dirname(__file__)
 sys.path[:] = [entry for entry in sys.path if entry != here]
@@ -64,7 +72,7 @@ if hidden is not None:
 
 /**
  * Writes the hook into a new directory in `temp`, to be put first on PYTHONPATH. The directory must be new, because earlier
- * programs could write to `temp`.
+ * programs may have tampered with anything in `temp`.
  */
 export async function editableHook(clone: string, source: string, temp: string): Promise<string> {
   const directory = await mkdtemp(join(temp, 'python-'));
@@ -74,8 +82,8 @@ export async function editableHook(clone: string, source: string, temp: string):
 }
 
 /**
- * Returns shell commands that copy the hook from `directory` into `sites`. Use only in the full sandbox, which discards or
- * refuses the write.
+ * Returns shell commands that copy the hook from `directory` into the site-packages directories `sites`. Use them only in the
+ * full sandbox, which discards or refuses the write, so that the user's files stay unchanged.
  */
 export function installHookCommand(directory: string, sites: readonly string[]): string {
   return sites.map((site) => `/bin/cp ${singleQuoted(join(directory, PTH_NAME))} ${singleQuoted(site)} 2>/dev/null; `).join('');
@@ -84,7 +92,7 @@ export function installHookCommand(directory: string, sites: readonly string[]):
 /** Adds the hook to `copy`, the real path of a checkout's private copy of a virtual environment. */
 export async function hookIntoCopy(copy: string, clone: string, source: string): Promise<void> {
   for (const site of await editableSites(copy, source)) {
-    // An earlier program may have left a link here.
+    // An earlier program may have left a symbolic link here, which must not be followed.
     if (realPath(site) !== site || entryAt(join(site, PTH_NAME)) !== null) continue;
     await writeFile(join(site, PTH_NAME), await pthFor(clone, source), { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;

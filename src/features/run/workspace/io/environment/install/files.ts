@@ -11,6 +11,7 @@ import type { InstallContext } from './request.ts';
 
 export type Table = Readonly<Record<string, unknown>>;
 
+/** Returns the value if it is a plain object, and an empty object otherwise. */
 export const table = (value: unknown): Table =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
 
@@ -69,8 +70,8 @@ export async function projectFiles(top: string): Promise<string[]> {
   const files: string[] = [];
   const queue = [{ directory: '', depth: 0 }];
   for (const [at, { directory, depth }] of queue.entries()) {
-    // Synchronous reads take a quarter of the CPU time, which matters because every checkout is walked. Yield periodically
-    // instead.
+    // The directories are read synchronously, which takes a quarter of the CPU time and matters because every checkout is walked.
+    // To keep the event loop responsive, yield after every 100 directories.
     if (at % 100 === 99) await setImmediate();
     for (const entry of entriesIn(join(top, directory))) {
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;

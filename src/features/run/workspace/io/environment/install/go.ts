@@ -18,6 +18,7 @@ export const provideGo: Installer = async (request) => {
     'go',
     ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
   ]);
+  // The result that makes the checkout use the module cache in `directory`. Such installations are cached by `key`.
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { GOMODCACHE: directory },
     directories: [directory],
@@ -28,6 +29,7 @@ export const provideGo: Installer = async (request) => {
   const modules: string[] = [];
   for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentDirectory))
     if (!existsSync(join(clone, module, 'vendor', 'modules.txt'))) modules.push(module);
+  // This command resolves every import and prints nothing. With downloads disabled, it shows whether a module is missing.
   const list = ['go', 'list', '-buildvcs=false', '-deps', '-test', '-f', '{{""}}', './...'];
   const local = { GOTOOLCHAIN: 'local' };
   for (const module of modules.filter((each) => changed.has(each))) {
@@ -38,7 +40,7 @@ export const provideGo: Installer = async (request) => {
       env: { ...local, GOPROXY: 'off' },
       network: false,
     });
-    // The checks report any other error themselves.
+    // A missing module gives an error that mentions `GOPROXY=off`. The checks report any other error themselves.
     if (!output.includes('GOPROXY=off')) continue;
     if (!request.online) return { problem: dependencyProblem('needs-network', what, output) };
     const settings = await runPackageManager(request, {
@@ -49,7 +51,8 @@ export const provideGo: Installer = async (request) => {
     });
     const [cache = '', proxy = ''] = settings.stdout.split('\n');
     const installation = await installOnce(request, key, async (directory) => {
-      // Use the user's cache as the first proxy. Fetch every module in the tree, because the new cache replaces the user's.
+      // Use the user's cache as the first proxy. Fetch the dependencies of every module in the checkout, even unchanged ones,
+      // because the new cache replaces the user's cache.
       const env = {
         ...local,
         GOMODCACHE: directory,

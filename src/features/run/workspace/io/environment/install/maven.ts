@@ -18,11 +18,15 @@ import {
 } from './run-installer.ts';
 import { findInstallation, installOnce, installationKey } from './store.ts';
 
-// Not anchored: Maven starts its output with an escape sequence, even in batch mode.
+// Matches Maven's error for a dependency that is not cached. It is not anchored, because Maven starts its output with an escape
+// sequence, even in batch mode.
 const NOT_CACHED = /\[ERROR\].* in offline mode.*/;
 const NOT_RESOLVED = /\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/;
 
-/** Keys of the POM sets that the user's local repository already satisfies. Cached, because finding out takes a compilation. */
+/**
+ * The hashes of the sets of POMs whose dependencies are all in the user's local repository. They are cached because finding that
+ * out takes a compilation.
+ */
 const satisfied = new Set<string>();
 
 export const provideMaven: Installer = async (request) => {
@@ -45,7 +49,7 @@ export const provideMaven: Installer = async (request) => {
   const directories = poms.map(parentDirectory);
   const roots = directories.filter((one) => !directories.some((top) => top !== one && (top === '' || one.startsWith(`${top}/`))));
   const home = join(userHome(request), '.m2');
-  // The checks report any other error themselves.
+  // Build offline to see whether a dependency is missing. The checks report any other error themselves.
   const missing = await resolveDependencies(request, roots, ['--offline'], { caches: [home], network: false }, NOT_CACHED);
   if (missing === null) {
     satisfied.add(key);
@@ -61,9 +65,10 @@ export const provideMaven: Installer = async (request) => {
 };
 
 /**
- * Resolves dependencies by building a copy of the checkout up to the start of its tests. Surefire picks its provider only at that
- * point, so `dependency:go-offline` would miss it. The tests get a fake JVM that exits at once. Plugins do run, so this step gets
- * no registry logins. Returns the first run whose output matches `failure`, or null.
+ * Resolves dependencies by building a copy of the checkout up to the start of its tests. Maven's test plugin, Surefire, picks its
+ * test framework adapter only at that point, so `dependency:go-offline` would miss the adapter. The tests get a fake JVM that
+ * exits at once. Maven plugins do run, so this step gets no registry credentials. Returns the first run whose output matches
+ * `failure`, or null.
  */
 async function resolveDependencies(
   request: InstallContext,

@@ -1,6 +1,9 @@
 /**
  * Installs one JavaScript project's dependencies with npm, pnpm or Yarn 1, in a directory outside the checkout. It starts from a
  * copy of the user's `node_modules`, so only the changed packages have to be in the package manager's cache.
+ *
+ * `request.clone` is the checkout, which an agent may have edited, and `request.repository` is the user's trusted working tree. A
+ * project's `members` are the directories of its packages. "Logins" are the user's credentials for package registries.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, realpath, stat, writeFile } from 'node:fs/promises';
@@ -32,6 +35,7 @@ export async function installNodeProject(
   if (project.manager === 'bun' || project.manager === 'Yarn 2 or later') return refuse(`the project uses ${project.manager}`);
   if (declared.outside.length > 0) return refuse(`${declared.outside[0]} lies outside the repository`);
   const inputs = await collectInstallInputs(request, project, declared);
+  // The installation is cached by everything that affects it. `stamp` is a hash of the state of the user's installed packages.
   const stamp = await dependencyStamp(join(request.repository, project.root), request.env).catch(() => '');
   const key = installationKey([project.manager, project.root, process.versions.modules, stamp, ...[...inputs].flat()]);
   return installOnce(request, key, async (top) => {
@@ -58,8 +62,8 @@ async function collectInstallInputs(
     }
   }
   for (const [path, bytes] of declared.files) inputs.set(path, bytes);
-  // Take these from the user's tree. A change must not choose which registry receives the user's login, or add code that runs
-  // with access to it.
+  // Take these settings files from the user's working tree, not from the checkout. A change must not choose which registry
+  // receives the user's login, or add code that runs with access to that login.
   const userFiles = [
     '.npmrc',
     '.yarnrc',
@@ -74,6 +78,10 @@ async function collectInstallInputs(
   return inputs;
 }
 
+/**
+ * Makes one installation attempt in the directory `top`, and returns null on success. Packages are fetched with install scripts
+ * disabled. The scripts of new packages run afterwards, without the logins.
+ */
 async function tryInstall(
   request: InstallContext,
   project: NodeProject,
@@ -88,7 +96,8 @@ async function tryInstall(
     await mkdir(dirname(join(top, path)), { recursive: true });
     await writeFile(join(top, path), isSettings(path) && !logins ? withoutSecrets(content.toString()) : content);
   };
-  // pnpm's workspace file can name a registry and code to load. Withhold the logins if a changed one may do so.
+  // pnpm's workspace file can name a registry and code to load. Withhold the logins if the change edited that file and it has
+  // such settings.
   const workspace = join(project.root, 'pnpm-workspace.yaml');
   const [proposed, trusted] = await Promise.all(
     [request.clone, request.repository].map((tree) => readCheckoutText(tree, workspace)),
@@ -116,7 +125,8 @@ async function tryInstall(
   const added = [...(await scanInstallation(top)).packages].filter(
     ([path, found]) => before.packages.get(path)?.version !== found.version,
   );
-  // Package managers silently drop an optional dependency that they cannot fetch, such as the binary of this platform.
+  // Package managers silently drop an optional dependency that they cannot fetch, such as the native binary for this platform. So
+  // after an offline installation, check that each new package has its binary.
   for (const [path, { name, binaries }] of network ? [] : added) {
     const found = binaries.map((binary) => resolvePackage(top, path, binary));
     if (found.length > 0 && found.every((each) => each === null))
@@ -131,7 +141,10 @@ async function tryInstall(
   return escaping === undefined ? null : dependencyProblem('unsupported', what, `${escaping}, which is outside the repository`);
 }
 
-/** Copies `from/node_modules`, if there is one. Hard links would let an install script write to the user's files. */
+/**
+ * Copies `from/node_modules`, if it exists. The files are not hard-linked, because an install script could then write to the
+ * user's files.
+ */
 export async function copyModules(request: InstallContext, from: string, to: string): Promise<void> {
   const source = await realpath(join(from, 'node_modules')).catch(() => null);
   if (source === null) return;
@@ -166,7 +179,8 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
     npm_config_audit: 'false',
     npm_config_fund: 'false',
   };
-  // Downloads must not be written to the user's cache, and only the full sandbox can protect it with an overlay.
+  // Downloads must not be written to the user's cache. So an online installation uses that cache only in the full sandbox, whose
+  // overlay mount discards the writes.
   const usesCache = !network || request.sandbox === 'full';
   if (project.manager === 'pnpm') {
     const modules = await readFile(join(request.repository, project.root, 'node_modules', '.modules.yaml'), 'utf8').catch(
@@ -251,8 +265,8 @@ interface InstalledPackage {
 }
 
 /**
- * Scans an installation for its packages, by path, and for links to outside directories, which would expose their files to a
- * checkout.
+ * Scans an installation. Returns its packages by path, and as `escaping` its symbolic links to outside directories. Such a link
+ * would expose that directory's files to a checkout.
  */
 async function scanInstallation(top: string): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
   const packages = new Map<string, InstalledPackage>();

@@ -6,7 +6,7 @@ import { compileGlob } from '../../../../../../core/structures/glob.ts';
 import { readCheckoutBytes, parentDirectory, parseObject, type Table, table, readCheckoutText } from './files.ts';
 import type { InstallContext } from './request.ts';
 
-/** A package, or a workspace of packages, that one command installs. */
+/** A single package, or a monorepo of packages, that one command installs. `root` is its directory in the repository. */
 export interface NodeProject {
   readonly root: string;
   /** Directories of its packages, the root first. */
@@ -22,7 +22,7 @@ export interface DependencyDeclarations {
    * Each package.json by directory, reduced to the fields that an installation reads. Null if it is missing or not valid JSON.
    */
   readonly manifests: ReadonlyMap<string, Table | null>;
-  /** Lock file, workspace settings, patches and local packages, by path. */
+  /** The content of the lock file, the monorepo settings, patches and local packages, by path. */
   readonly files: ReadonlyMap<string, Buffer>;
   /** Local dependencies that lie outside the repository. */
   readonly outside: readonly string[];
@@ -39,11 +39,15 @@ const LOCKS = [
 const SECTIONS = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'];
 const SETTINGS = ['peerDependenciesMeta', 'dependenciesMeta', 'overrides', 'resolutions', 'pnpm', 'workspaces', 'allowScripts'];
 /**
- * Fields that an installation needs, but that are not dependency settings. Scripts are left out, because an installation must
- * depend only on its cache key.
+ * Fields that an installation needs, but that are not dependency settings. `scripts` is left out, because a script could read
+ * files that are not part of the installation's cache key.
  */
 const IDENTITY = ['name', 'version', 'private', 'bin', 'packageManager'];
 
+/**
+ * Groups the checkout's package.json files into projects. Outer directories come first, so a package joins the project whose
+ * workspace globs match it, or else starts a project of its own.
+ */
 export async function nodeProjects({ clone, files }: InstallContext): Promise<NodeProject[]> {
   const directories = files.filter((path) => posix.basename(path) === 'package.json').map(parentDirectory);
   const projects: (NodeProject & { members: string[]; includes(directory: string): boolean })[] = [];
@@ -80,6 +84,7 @@ async function pnpmPackages(text: string): Promise<unknown> {
   }
 }
 
+/** Returns a function that tells whether the workspace globs `patterns`, relative to `root`, include a directory. */
 function matcher(root: string, patterns: readonly string[]): (directory: string) => boolean {
   const matches = (pattern: string, directory: string): boolean => {
     const glob = compileGlob(posix.join(pattern, 'package.json'));
@@ -114,6 +119,8 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
     );
     manifests.set(directory, manifest === null ? null : Object.fromEntries(fields));
     for (const spec of [...SECTIONS, 'overrides', 'resolutions'].flatMap((name) => Object.values(table(manifest?.[name])))) {
+      // A local dependency is written as `file:path`, `link:path` or a plain path. It is either an archive, which is added to
+      // `files`, or a directory, which this loop then visits too.
       const local = typeof spec === 'string' ? /^(?:(file|link):|(?=\.{0,2}\/))(.*)$/.exec(spec) : null;
       if (local === null) continue;
       const path = posix.join(directory, local[2]!).replace(/\/$/, '').replace(/^\.$/, '');
@@ -150,7 +157,8 @@ export function declarationEntries({ manifests, files }: DependencyDeclarations,
       continue;
     }
     const packages = project.manager === 'npm' ? parseObject(bytes.toString('utf8'))?.packages : undefined;
-    // Split other lock files into blocks of lines, so that removing a dependency yields a subset of the entries.
+    // An npm lock file gives one entry per package. Split any other lock file into blocks of lines, so that removing a dependency
+    // yields a subset of the entries.
     if (packages === undefined)
       for (const block of bytes
         .toString('latin1')

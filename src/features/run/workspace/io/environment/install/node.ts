@@ -1,6 +1,10 @@
 /**
  * Provides `node_modules` for each JavaScript project in a checkout. It links to the user's installed packages if they match the
  * checkout's manifests, and otherwise makes a new installation.
+ *
+ * In a request, `clone` is the checkout, `repository` is the user's working tree, and `prepared` is Skein's cache directory.
+ * `copies` is set if the sandbox cannot protect the user's packages from writes, so that private copies must be used. A project's
+ * `members` are the directories of its packages.
  */
 import { existsSync } from 'node:fs';
 import { lstat, readdir, rm } from 'node:fs/promises';
@@ -20,6 +24,7 @@ import {
 } from './node-project.ts';
 import { type DependencyProblem, type Installer, type InstallContext, dependencyProblem } from './request.ts';
 
+/** Where a project's packages come from. The empty object means the user's installed packages. */
 interface ModulesSource {
   /** The root of the installation to link from. Default: the user's repository. */
   readonly source?: string;
@@ -29,6 +34,7 @@ interface ModulesSource {
   readonly note?: string;
 }
 
+/** Matches a `setup:` command that installs the packages itself, in which case Skein makes no installation. */
 const SETUP_INSTALLS = /\b(npm|pnpm|bun)\b[^;&|]*\s(ci|i|install)\b|\byarn\s*($|[;&|]|install|--)/;
 
 export const provideNode: Installer = async (request) => {
@@ -44,6 +50,7 @@ export const provideNode: Installer = async (request) => {
 
   const handled = new Set(vendored.flatMap(({ members }) => members));
   for (const [project, { source }] of chosen) {
+    // An agent may run `npm install` in its workspace, which in some projects requires copies instead of links.
     const isCopied = request.isWorkspace === true && (await wouldLockLinks(request, project));
     if (source === undefined && !isCopied) continue;
     for (const member of project.members) handled.add(member);
@@ -86,11 +93,13 @@ async function chooseModulesSource(request: InstallContext, project: NodeProject
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => allDependencyNames(manifest).length === 0)) return {};
 
   const [entries, known] = [declarationEntries(wanted, project), declarationEntries(userDeclared, project)];
+  // True if the checkout declares nothing that the user's tree lacks.
   const onlyRemoves = [...entries].every((entry) => known.has(entry));
   if (onlyRemoves && entries.size === known.size) return refreshStaleModules(request, project, wanted);
   const installation = await installNodeProject(request, project, wanted);
   if (installation.ok) return { source: installation.directory };
   if (onlyRemoves) {
+    // The installation failed, but the change only removes dependencies. Use the user's packages without the removed ones.
     const kept = new Set([...wanted.manifests.values()].flatMap(allDependencyNames));
     const gone = [...userDeclared.manifests.values()]
       .flatMap(allDependencyNames)
@@ -109,8 +118,8 @@ async function chooseModulesSource(request: InstallContext, project: NodeProject
 const staleWarnings = new Map<string, string>();
 
 /**
- * Handles a checkout that declares the same dependencies as the user's tree. The user's `node_modules` may still be stale, as
- * after `skein land` or `git pull`. In that case, try an offline installation.
+ * Handles a checkout that declares the same dependencies as the user's tree. The user's `node_modules` may still be out of date,
+ * for example after `git pull`. In that case, try an offline installation.
  */
 async function refreshStaleModules(
   request: InstallContext,
@@ -131,6 +140,10 @@ async function refreshStaleModules(
   return { note: staleWarnings.get(id)! };
 }
 
+/**
+ * Describes the first dependency that the user's `node_modules` lacks or has in another version than npm's lock file. Returns
+ * null if there is none.
+ */
 async function staleDependency(
   { repository }: InstallContext,
   project: NodeProject,
@@ -171,8 +184,8 @@ async function vendoredAmong({ clone, files }: InstallContext, projects: readonl
 }
 
 /**
- * Whether `npm install` would create a lock file here. It would record the links to the user's packages, so the packages must be
- * copied instead.
+ * Whether `npm install` would create a new lock file here that git does not ignore. That file would record the links to the
+ * user's packages, so the packages must be copied instead of linked.
  */
 async function wouldLockLinks({ clone }: InstallContext, project: NodeProject): Promise<boolean> {
   if (project.manager !== 'npm' || project.lock !== null || existsSync(join(clone, project.root, 'node_modules'))) return false;

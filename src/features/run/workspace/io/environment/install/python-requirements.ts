@@ -1,4 +1,4 @@
-/** Reads the requirements that Python manifests and lock files declare, as PEP 508 strings. */
+/** Reads the requirements that Python manifests and lock files declare, as PEP 508 strings such as `requests>=2,<3`. */
 import { posix } from 'node:path';
 import { table } from './files.ts';
 
@@ -8,7 +8,7 @@ export const PYTHON_MANIFEST: RegExp =
 /** The name of the group that every installation needs. The other groups are extras, development groups and lock file pins. */
 export const REQUIRED = '';
 
-/** Requirements by group. Throws when the file is not valid TOML. */
+/** Returns the requirements of a file, by the name of their group. Throws when a TOML file is not valid. */
 export async function parseRequirements(path: string, text: string): Promise<Map<string, string[]>> {
   const name = posix.basename(path);
   if (name.endsWith('.txt')) return new Map([[name === 'requirements.txt' ? REQUIRED : name, requirementLines(text)]]);
@@ -20,11 +20,11 @@ export async function parseRequirements(path: string, text: string): Promise<Map
   }
   const toml = table((await import('smol-toml')).parse(text));
   if (name.endsWith('.lock')) {
-    // Each pin is a group of its own, since a lock file also covers packages that this environment does not have.
+    // Each pinned version is a group of its own, since a lock file also covers packages that this environment does not have.
     const pins = new Map<string, string[]>();
     for (const { name: pinned, version, source } of [toml.package].flat().map(table))
       if (typeof pinned === 'string' && typeof version === 'string' && (source === undefined || 'registry' in table(source)))
-        // With several versions, the right one depends on markers, so skip the pin.
+        // If a package is locked in several versions, the right version depends on the platform or Python version, so pin none.
         pins.set(pinned, pins.has(pinned) ? [] : [`${pinned}==${version}`]);
     return pins;
   }
@@ -50,6 +50,7 @@ function requirementLines(text: string): string[] {
     .filter((line) => /^[A-Za-z\d]/.test(line));
 }
 
+/** Converts Poetry's dependency table. For example, `^1.2` becomes `>=1.2,<2`, and `~1.2` becomes `>=1.2,<1.3`. */
 function fromPoetry(dependencies: unknown): string[] {
   return Object.entries(table(dependencies)).flatMap(([name, spec]) => {
     const version = typeof spec === 'string' ? spec : table(spec).version;

@@ -29,6 +29,10 @@ def state(text):
 print("".join(map(state, sys.argv[1:])), sys.executable, sys.version, sep="\\n")
 `;
 
+/**
+ * A group of requirements in the manifest `path`, such as the main dependencies or an extra. `before` has its requirements in the
+ * user's tree, and `added` has those that the checkout adds. A group that is not required is optional.
+ */
 interface Group {
   readonly path: string;
   readonly isRequired: boolean;
@@ -37,6 +41,7 @@ interface Group {
 }
 
 export const providePython: Installer = async (request) => {
+  // Do nothing if the run's `setup:` command installs the packages itself.
   if (/\b(pip3?|uv|poetry|pdm)\b[^;&|]*\s(install|sync)\b/.test(request.setup ?? '')) return {};
   const groups: Group[] = [];
   for (const path of await changedManifests(request, findManifests(request, PYTHON_MANIFEST))) {
@@ -56,14 +61,15 @@ export const providePython: Installer = async (request) => {
   if (groups.length === 0) return {};
 
   const what = groups[0]!.path;
+  // `extra` has the environment variables that checks get, which locate the user's virtual environment.
   const { extra } = await languageEnv(request.clone, request.repository, parentDirectory(what), request.prepared, request.env);
   const python = extra.VIRTUAL_ENV === undefined ? 'python3' : join(extra.VIRTUAL_ENV, 'bin', 'python');
   const asked = [...new Set(groups.flatMap(({ before, added }) => [...before, ...added]))];
   const answer = await runPackageManager(request, { argv: [python, '-c', SATISFIED, ...asked], network: false });
   if (!answer.ok) return { problem: dependencyProblem('unsupported', what, answer.output) };
   const isUnmet = (requirement: string): boolean => answer.stdout[asked.indexOf(requirement)] === '0';
-  // An optional group is considered in use if the user's environment meets its previous requirements. A new one counts if its
-  // path contains "test".
+  // An optional group is considered in use if the user's environment meets its previous requirements. A new optional group counts
+  // if the path of its manifest contains "test".
   const isUsed = ({ path, isRequired, before }: Group): boolean =>
     isRequired || (before.length > 0 ? !before.some(isUnmet) : /test/.test(path));
   const missing = [...new Set(groups.filter(isUsed).flatMap(({ added }) => added.filter(isUnmet)))].toSorted();
@@ -75,7 +81,7 @@ export const providePython: Installer = async (request) => {
   const local = missing.find((requirement) => /@\s*(file:|[./{$])/.test(requirement));
   if (local !== undefined) return { notes, problem: dependencyProblem('unsupported', what, `${local} is a local path`) };
 
-  // Use the real interpreter, because pyenv's shim would rewrite its own directory after running pip.
+  // Use the real interpreter rather than a pyenv shim, which would rewrite its own directory after running pip.
   const interpreter = answer.stdout.split('\n')[1] ?? python;
   const key = installationKey(['python', answer.stdout.slice(asked.length), ...missing]);
   const installation = await installOnce(request, key, async (directory) => {
@@ -91,6 +97,7 @@ export const providePython: Installer = async (request) => {
   return { notes, env: { PYTHONPATH: [extra.PYTHONPATH ?? [], directory].flat().join(delimiter) }, directories: [directory] };
 };
 
+/** Installs into `target` with pip, or with uv if pip is missing. */
 async function install(
   request: InstallContext,
   python: string,
@@ -101,7 +108,8 @@ async function install(
   const run = async (program: readonly string[], offline: string): Promise<PackageManagerResult> => {
     const argv = [...program, '--quiet', '--upgrade', '--target', target, ...(network ? [] : [offline])];
     const tool = { writable: [target], env: { PIP_DISABLE_PIP_VERSION_CHECK: '1', PIP_RETRIES: '1' }, network };
-    // Building from source runs the package's code, which must not see the user's logins.
+    // Building from source runs the package's code, which must not see the user's registry logins. So try prebuilt wheels with
+    // the logins first, and then allow source builds without the logins.
     const wheels = await runPackageManager(request, {
       ...tool,
       argv: [...argv, '--only-binary', ':all:', '--', ...requirements],

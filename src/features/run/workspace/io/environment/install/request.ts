@@ -7,14 +7,14 @@ export interface DependencyRequest {
   readonly clone: string;
   /** The root of the user's repository. */
   readonly repository: string;
-  /** The cache directory for installations and links that checkouts share (`places.prepared`). */
+  /** Skein's cache directory, which holds the installations and links that checkouts share. */
   readonly prepared: string;
   readonly sandbox: Sandbox['mode'];
   /** True when an installation may use the network. */
   readonly online: boolean;
   /**
-   * The run's `setup:` command, which the caller runs afterwards. Having one permits network access, and Skein skips what it
-   * installs.
+   * The run's `setup:` command, which the caller runs afterwards. If there is such a command, installations may use the network.
+   * Skein does not install packages that the command installs itself.
    */
   readonly setup: string | null;
   readonly exec: Exec;
@@ -41,13 +41,16 @@ export interface DependencyProblem {
 
 export interface TreeDependencies {
   readonly notes: readonly string[];
-  /** If set, the checkout has the user's installed versions instead, so its checks do not test the declared ones. */
+  /**
+   * If set, the checkout has the user's installed versions instead of the declared versions, so its checks do not test the
+   * declared dependencies.
+   */
   readonly problem: DependencyProblem | null;
   /** Variables that programs in the checkout need to find the installed packages. They override all others. */
   readonly env: Readonly<Record<string, string>>;
   /**
-   * Directories under `prepared` that the checkout uses. Programs must be able to read them, and may write only through a
-   * throwaway overlay.
+   * Directories under `prepared` that the checkout uses. Programs must be able to read them, and may write to them only through
+   * an overlay mount that discards the writes.
    */
   readonly directories: readonly string[];
 }
@@ -57,7 +60,10 @@ export interface InstallContext extends DependencyRequest {
   readonly env: NonNullable<DependencyRequest['env']>;
   /** The checkout's files, relative to its root, down to the depth at which projects are searched for. */
   readonly files: readonly string[];
-  /** Set if no throwaway overlay protects the user's installed packages. The checkout must then link to these copies instead. */
+  /**
+   * Set if the sandbox cannot protect the user's installed packages with an overlay mount. The checkout must then link to private
+   * copies of the packages, which this object makes.
+   */
   readonly copies?: PrivateCopies;
 }
 

@@ -14,13 +14,15 @@ export interface PackageManagerCommand {
   /** Default: an empty directory. */
   readonly cwd?: string;
   readonly writable?: readonly string[];
-  /** The user's cache directories. Those that exist are exposed through a throwaway overlay. */
+  /**
+   * The user's cache directories. Those that exist are exposed through an overlay mount (a sandbox "layer") that discards writes.
+   */
   readonly caches?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly network: boolean;
   /**
-   * Exposes the user's registry logins. Use it only for a step that downloads, and runs no code from the change or its
-   * dependencies.
+   * Exposes the user's credentials for package registries. Use it only for a step that downloads, and that runs no code from the
+   * change or its dependencies.
    */
   readonly logins?: boolean;
 }
@@ -35,8 +37,10 @@ export interface PackageManagerResult {
 }
 
 const TIMEOUT_MS = 10 * 60_000;
+/** Matches the environment variables that configure registries, proxies and certificates, which are passed on. */
 const SETTING =
   /^((https?|all|no)_proxy|npm_config_(registry|@.+:registry|(https_)?proxy|noproxy|cafile|strict_ssl|legacy_peer_deps|nodedir)|yarn_registry|go(proxy|noproxy|private|sumdb|nosumdb|insecure)|pip_((extra_)?index_url|find_links|no_index|cert|trusted_host|config_file)|uv_((extra_|default_)?index(_url)?|find_links|native_tls)|requests_ca_bundle|cargo_(http_\w+|registries_\w+_index|net_git_fetch_with_cli)|xdg_config_home)$/i;
+/** Matches the errors of a registry that could not be reached or refused the login. */
 const UNREACHABLE =
   /ENOTFOUND|EAI_AGAIN|ECONN|ETIMEDOUT|E(NET|HOST)UNREACH|timed.out|\bE?(40[137]|429|50[0234])\b|FETCH_(40[13]|5)|ENEEDAUTH|certificate|_CERT_|trouble with your network|dial tcp|resolve (host|proxy)|(n't|not|failed to) connect|NewConnectionError|ProxyError|network (error|failure)|dns error/i;
 
@@ -50,6 +54,7 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
     const logins = tool.logins === true;
     const npmrc = request.env.npm_config_userconfig ?? request.env.NPM_CONFIG_USERCONFIG ?? join(userHome(request), '.npmrc');
     if (!logins) await writeFile(join(temp, 'npmrc'), withoutSecrets(await readFile(npmrc, 'utf8').catch(() => '')));
+    // Without logins, drop any setting whose URL contains credentials.
     const settings = Object.entries(request.env).filter(
       (entry): entry is [string, string] =>
         SETTING.test(entry[0]) && entry[1] !== undefined && (logins || !/:\/\/[^/]*@/.test(entry[1])),
@@ -94,7 +99,10 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
   }
 }
 
-/** Classifies a failed download. Offline, a package that does not exist is indistinguishable from one that is not cached. */
+/**
+ * Classifies a failed download for the manifest `what`. It is `broken` only if the registry answered, because offline, a package
+ * that does not exist is indistinguishable from a package that is not cached.
+ */
 export function downloadProblem(what: string, result: PackageManagerResult, network: boolean): DependencyProblem {
   if (result.isMissing) return dependencyProblem('unsupported', what, result.output);
   return dependencyProblem(

@@ -1,8 +1,8 @@
 /**
- * A cache of dependency installations in `<prepared>/installed`, keyed by the hash of their inputs. Each is built in its own
- * directory and published by creating a symbolic link to it, so concurrent or crashed installations need no lock. The directory
- * is never moved, because tools record absolute paths. Only the installer can write to it; agents and checks see it through a
- * throwaway overlay.
+ * A cache of dependency installations, keyed by the hash of their inputs. It is the directory `installed` in Skein's cache
+ * directory (`prepared`). Each installation is built in its own directory and published by creating a symbolic link to it, so
+ * concurrent or crashed installations need no lock. The directory is never moved, because tools record absolute paths. Only the
+ * installer can write to it. Agents and checks see it through an overlay mount that discards their writes.
  */
 import { createHash } from 'node:crypto';
 import { lstat, lutimes, mkdir, mkdtemp, readdir, readlink, realpath, rm, symlink } from 'node:fs/promises';
@@ -20,8 +20,8 @@ type Build = (directory: string) => Promise<DependencyProblem | null>;
 const DAY_MS = 24 * 3_600_000;
 const UNUSED_MS_MAX = 14 * DAY_MS;
 /**
- * Installations unused for over a day are kept only while the repository has fewer than this many. Each may be as large as the
- * user's own.
+ * An installation that was not used for over a day is kept only if it is among this many most recently used. Each may be as large
+ * as the user's own installation.
  */
 const KEPT_MAX = 4;
 
@@ -44,8 +44,8 @@ const building = new Map<string, Promise<unknown>>();
 /** Builds the installation unless it exists. Failures are not cached. */
 export async function installOnce(request: InstallContext, key: string, build: Build): Promise<Installation> {
   const link = join(request.prepared, 'installed', key);
-  // Callers with the same key run one at a time rather than sharing a promise, because their network access may differ and one
-  // may be cancelled.
+  // Callers with the same key run one at a time rather than sharing a promise, because their network access may differ and any
+  // caller may be cancelled.
   const turn = (building.get(link) ?? Promise.resolve()).then(async (): Promise<Installation> => {
     const directory = await findInstallation(request, key);
     return directory === null ? publish(join(request.prepared, 'installed'), key, build) : { ok: true, directory };
