@@ -2,6 +2,9 @@
  * Computes the PATH entries and variables that language tools need to find their dependencies from a clone. The user's Python
  * virtual environment is used in place, but the repository's own packages are imported from the clone. Cargo builds into a
  * private directory.
+ *
+ * Throughout, `source` is the user's working tree. An "editable install" (`pip install -e`) makes Python import a package
+ * directly from there, which would bypass the clone.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -19,7 +22,7 @@ const SITES = 'import site; print(*site.getsitepackages(), site.getusersitepacka
 type Env = Readonly<Record<string, string | undefined>>;
 
 export interface LanguageEnv {
-  /** Directories to prepend to PATH. */
+  /** Directories to prepend to PATH. `extra` has the environment variables to add. */
   readonly bins: readonly string[];
   readonly extra: Readonly<Record<string, string>>;
   /** The site-packages directories that contain an editable install of the user's working tree. See languages-editable.ts. */
@@ -100,6 +103,7 @@ async function repositoryPythonPaths(
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
   const editable = found.size > 0 ? await editableSites(venv, source, env) : [];
+  // Add the project's `src` directory and its top directory, if they contain importable code.
   for (const base of ['src', '']) {
     const at = base === '' ? top : join(top, base);
     const packages = await packagesIn(join(clone, at));
@@ -108,18 +112,20 @@ async function repositoryPythonPaths(
       const installed = (await Promise.all(sites.map((site) => readdir(join(site, name)).catch(() => null)))).find(
         (files) => files !== null,
       );
-      // Compiled extensions exist only in the installed copy, so the clone must not shadow it.
+      // If the installed version of a package has compiled extensions, the clone lacks them and so must not take precedence.
       isCompiled ||= installed?.some((file) => /\.(?:so|pyd)$/.test(file)) === true;
     }
     // Look for top-level modules too: `python -m pytest` finds them, but plain `pytest` does not.
     const names: string[] = await readdir(join(clone, at)).catch(() => []);
-    // Avoid adding a directory that is itself a package, because its modules could shadow the standard library.
+    // Avoid adding a directory that is itself a package (it has `__init__.py`), because its modules could shadow the standard
+    // library.
     const isRoot = names.includes('__init__.py')
       ? base === 'src' && packages.length > 0
       : packages.length > 0 || names.some((name) => MODULE.test(name));
     if (isRoot && !isCompiled) found.add(at);
   }
-  // If the repository root is itself the package, its parent is outside the clone. The editable-install hook handles that case.
+  // If the repository root is itself the package, the path to add would be outside the clone, so drop it. The hook in
+  // languages-editable.ts handles that case.
   return { paths: [...found].filter((path) => !/^\.\.(?:\/|$)/.test(path)).toSorted(), editableSites: editable };
 }
 
@@ -184,6 +190,8 @@ async function editablePaths(sites: readonly string[], source: string): Promise<
   const found = new Set<string>();
   for (const packages of sites)
     for (const name of await readdir(packages).catch(() => [])) {
+      // An editable install is either a file with one path per line, or a Python module that has the package paths as quoted
+      // strings.
       const finder = /editable.*\.py$/.test(name);
       if (!finder && !/\.(?:pth|egg-link)$/.test(name)) continue;
       const text = await readFile(join(packages, name), 'utf8').catch(() => '');

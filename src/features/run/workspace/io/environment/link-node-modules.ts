@@ -2,11 +2,13 @@
  * Gives a clone its `node_modules` without downloading or copying the whole tree: the clone gets its own directory, whose entries
  * are symbolic links to the user's installed packages.
  *
- * Links to the repository's own workspace packages ("siblings") are redirected into the clone, so that checks see the change
- * rather than the user's files. Node resolves modules from real paths, so a linked package that depends on a sibling would load
- * the user's version. Those few packages are copied instead.
+ * In a monorepo, `node_modules` also has links to the repository's own packages, here called "siblings". Those links are
+ * redirected into the clone, so that checks see the change rather than the user's files. Node resolves modules from real paths,
+ * so a linked package that depends on a sibling would load the user's version of the sibling. Those few packages are copied
+ * instead.
  *
- * This file never writes to the user's tree. A throwaway overlay or a private copy stops programs from doing so through a link.
+ * This file never writes to the user's tree. Programs cannot do so through a link either: the sandbox discards such writes with
+ * an overlay mount, or else the links point to private copies of the packages (`PrivateCopies`).
  */
 import { createHash } from 'node:crypto';
 import { type Dirent, mkdirSync, realpathSync } from 'node:fs';
@@ -40,11 +42,13 @@ export interface LinkedModules {
   readonly notes: readonly string[];
 }
 
-/** Package stores inside `node_modules`. They may contain links to siblings. */
+/**
+ * Directories inside `node_modules` in which pnpm, Bun and others store the real packages. They may contain links to siblings.
+ */
 const STORES = new Set(['.pnpm', '.bun', '.store']);
 /**
- * Shared ESLint configs must be copied too. Their patterns are relative to their real location, so through a link every file
- * would be ignored.
+ * Shared ESLint configs must be copied too. Their file patterns are relative to their real location, so through a link ESLint
+ * would ignore every file of the clone.
  */
 const LOCATION_SENSITIVE = /(?:^|[/+])eslint-config(?:-|@|$)/;
 /** A generous limit: a package that depends on a sibling is nearly always a plugin of a few kilobytes. */
@@ -55,12 +59,12 @@ const LAUNCHER_BYTES_MAX = 64 * 1024;
 /**
  * Links the packages installed in `source` into `clone`.
  *
- * `links` is a cache directory on the same disk, shared between clones (`places.prepared`). Each symbolic link is created once
- * and then hard-linked from there, because creating an inode can cost fifty times as much on a busy disk. Symbolic links are
- * immutable, so sharing them is safe.
+ * `links` is a cache directory on the same disk, shared between clones. Each symbolic link is created once and then hard-linked
+ * from there, because creating an inode can cost fifty times as much on a busy disk. Symbolic links are immutable, so sharing
+ * them is safe.
  *
  * `packages` lists the directories to handle, by default all with a package.json. With `copies`, the links point to the clone's
- * private copies instead of `source`.
+ * private copies of the packages instead of `source`.
  */
 export async function linkNodeModules(
   clone: string,
@@ -93,16 +97,14 @@ class NodeModulesLinker {
   readonly notes: string[] = [];
   /** The cache of symbolic links, named by the hash of their target. If null, every link is created from scratch. */
   readonly #linkCache: string | null;
-  /**
-   * Names of the siblings, and (in the next field) of the packages that depend on one. The root is processed first, so nested
-   * directories see its entries.
-   */
+  /** The names of the siblings found so far. The root is processed first, so its siblings are known in nested directories. */
   readonly #siblings = new Set<string>();
+  /** The names of the packages that depend on a sibling. */
   readonly #siblingDependents = new Set<string>();
   readonly #copies: PrivateCopies | undefined;
   /**
-   * The source `node_modules` being processed, and the directory that links to its packages point into (itself, or a private
-   * copy).
+   * `from` is the user's `node_modules` that is being processed. `to` is where the new links point: either `from` itself, or a
+   * private copy of it.
    */
   #modules = { from: '', to: '' };
 
@@ -156,10 +158,12 @@ class NodeModulesLinker {
     const resolvedTarget = resolve(dirname(sourcePath), target);
     if (within(resolvedTarget, this.source)) {
       const inClone = join(this.clone, relative(this.source, resolvedTarget));
-      // Both store links (`node_modules/x -> .pnpm/...`) and sibling links point to the same relative path in the clone.
+      // This covers links into a store (`node_modules/x -> .pnpm/...`) and links to siblings. Both get the same relative target
+      // in the clone.
       await this.createSymlink(inClone, destination, relative(dirname(destination), inClone));
       return;
     }
+    // The link may also reach a sibling indirectly, through another symbolic link.
     const real = await realpath(sourcePath).catch(() => resolvedTarget);
     if (within(real, this.source) && !real.slice(this.source.length).split(sep).includes('node_modules')) {
       const inClone = join(this.clone, relative(this.source, real));
@@ -170,6 +174,10 @@ class NodeModulesLinker {
     await (this.#copies === undefined ? this.createSymlink(real, destination) : this.linkInstalled(sourcePath, destination));
   }
 
+  /**
+   * Creates a symbolic link at `destination`, from the cache if possible. `text` is the target as written in the link, which may
+   * be relative.
+   */
   async createSymlink(target: string, destination: string, text: string = target): Promise<void> {
     this.links += 1;
     const linkCache =
@@ -309,6 +317,7 @@ class NodeModulesLinker {
     return new Set([...locationSensitive, ...[...dependents].map((name) => join(from, name))]);
   }
 
+  /** Copies one package, or links it if it is too large. Its nested `node_modules` is handled entry by entry. */
   async copy(sourcePath: string, destination: string, toCopy: ReadonlySet<string>): Promise<void> {
     const bytes = await directorySize(sourcePath, COPY_BYTES_MAX);
     const name = relative(this.source, sourcePath);
@@ -333,7 +342,10 @@ class NodeModulesLinker {
   }
 }
 
-/** Adds to `dependents` every package that depends, directly or not, on one of its members. */
+/**
+ * Adds to `dependents` every package that depends, directly or not, on a package in that set. `needs` maps each package to its
+ * dependencies.
+ */
 function addTransitiveDependents(needs: ReadonlyMap<string, ReadonlySet<string>>, dependents: Set<string>): void {
   const users = new Map<string, string[]>();
   for (const [name, own] of needs) for (const needed of own) users.set(needed, [...(users.get(needed) ?? []), name]);
@@ -346,7 +358,10 @@ function addTransitiveDependents(needs: ReadonlyMap<string, ReadonlySet<string>>
     }
 }
 
-/** Reads the dependencies of all installed packages from npm's hidden lock file, which takes one read instead of hundreds. */
+/**
+ * Reads the dependencies of all installed packages from `node_modules/.package-lock.json`, which takes one read instead of
+ * hundreds.
+ */
 async function readHiddenLockFile(nodeModules: string): Promise<Map<string, string[]> | null> {
   try {
     const lock = JSON.parse(await readFile(join(nodeModules, '.package-lock.json'), 'utf8')) as {

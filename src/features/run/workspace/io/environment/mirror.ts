@@ -14,27 +14,32 @@ export type Signatures = Readonly<Record<string, string>>;
 
 export interface MirrorRules {
   /**
-   * Returns the target for `to`, the copy of the symbolic link `from` that points to `target`. Returns null to copy the linked
-   * file instead.
+   * Decides how to copy the symbolic link at `from`, which points to `target`. Returns the target for the new link at `to`, or
+   * null to copy the linked file instead.
    */
   link(from: string, to: string, target: string): string | null;
   /** Whether to omit an entry. `path` is relative to the root. */
   skips(path: string): boolean;
   /**
-   * For a directory of launcher scripts, returns a function that adapts their text to the copy. They are rewritten on every pass.
+   * For a directory of launcher scripts, such as `node_modules/.bin`, returns a function that adapts their text to the copy. Such
+   * scripts are rewritten on every pass. Returns null for any other directory.
    */
   launchers(directory: string): ((text: string) => string) | null;
 }
 
 const ENTRIES_PER_TURN = 256; // a few milliseconds of work before yielding to the event loop
+/** Files up to this size are copied synchronously. */
 const BLOCKING_BYTES_MAX = 1024 * 1024;
 const LAUNCHER_BYTES_MAX = 64 * 1024;
-/** ctime has a granularity of up to 10 ms. Pausing this long after copying ensures that any later write changes it. */
+/**
+ * ctime has a granularity of up to 10 ms. Pausing this long after copying ensures that any later write changes the file's ctime.
+ */
 const CLOCK_TICK_MS = 20;
 
 /**
- * Runs one pass and returns the new signatures. Never follows links in `to`, which an untrusted program may have modified. Files
- * are cloned (reflinked) if the file system supports it, but never hard-linked.
+ * Runs one pass and returns the new signatures. `known` has the signatures of the previous pass. Never follows links in `to`,
+ * which an untrusted program may have modified. Files are cloned (reflinked) if the file system supports it, but never
+ * hard-linked.
  */
 export async function mirror(from: string, to: string, known: Signatures, rules: MirrorRules): Promise<Signatures> {
   const signatures: Record<string, string> = {};
@@ -46,6 +51,7 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
     const entries = (tryRead(() => fs.readdirSync(source, { withFileTypes: true })) ?? []).filter(
       ({ name }) => !rules.skips(join(directory, name)),
     );
+    // The entries of the copy. Those that remain after the loop no longer exist in the source, and are removed.
     const extra = new Set(await ensureUsableDirectory(copy));
     const files: string[] = [];
     for (const entry of entries) {
@@ -117,7 +123,7 @@ async function copyFile(
   original: fs.Stats | undefined,
   adapt: ((text: string) => string) | null,
 ): Promise<void> {
-  await removeTree(to); // it may have been replaced by a link to one of the user's files
+  await removeTree(to); // the old copy may have been replaced by a link to one of the user's files
   if (original === undefined) return;
   const mode = fs.constants.COPYFILE_EXCL | fs.constants.COPYFILE_FICLONE;
   try {
@@ -128,6 +134,7 @@ async function copyFile(
     else fs.copyFileSync(from, to, mode);
     fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python bytecode and many caches depend on the mtime
   } catch (error) {
+    // Ignore the error if the original itself is unreadable.
     if (tryRead(() => (fs.accessSync(from, fs.constants.R_OK), true)) === true) throw error;
   }
 }

@@ -1,13 +1,15 @@
 /**
- * Private copies of installed dependencies, for checkouts whose sandbox cannot put a throwaway overlay over the user's own. The
- * copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of the checkout's path. When that
- * checkout is deleted, the next one takes over the set and recopies only what differs, so there are only as many full copies as
+ * Private copies of installed dependencies. Normally the sandbox protects the user's packages with an overlay mount that discards
+ * a program's writes. Where it cannot, each checkout gets copies of the packages.
+ *
+ * The copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of the checkout's path. When that
+ * checkout is deleted, the next checkout takes over the set and recopies only what differs. So there are only as many sets as
  * concurrent checkouts.
  *
  * A set contains:
  *
  *   owner        the checkout's path
- *   state.json   the signatures of each copied directory (mirror.ts)
+ *   state.json   for each copy, hashes of file metadata ("signatures") by which `mirror` finds what changed
  *   ready        the copies that the checkout uses
  *   tree/        copies of directories in the repository, at their relative paths
  *   outside/     copies of other directories, at their absolute paths
@@ -34,7 +36,7 @@ export interface Checkout {
   readonly clone: string;
   /** Real path of the user's repository. */
   readonly repository: string;
-  /** The cache directory that checkouts share (`places.prepared`). */
+  /** Skein's cache directory, which all checkouts share. */
   readonly prepared: string;
 }
 
@@ -71,10 +73,11 @@ export class PrivateCopies {
   readonly #set: string;
   /** The signatures of each copy, keyed by its path relative to the set. Null until the set is acquired. */
   #state: Record<string, Signatures> | null = null;
-  /** Copies that are in use and must not be synchronized again. */
+  /** The copies that are up to date and in use, so that they must not be mirrored again. */
   readonly #ready = new Set<string>();
   #queue: Promise<unknown> = Promise.resolve();
 
+  /** With `isResumed`, the copies that the `ready` file lists stay as they are. Otherwise each copy is updated on first use. */
   constructor(checkout: Checkout, isResumed: boolean) {
     this.#checkout = checkout;
     mkdirSync(checkout.prepared, { recursive: true });
@@ -91,8 +94,9 @@ export class PrivateCopies {
   }
 
   /**
-   * Returns the path of a directory's copy, and also copies the targets of its links. `top` is the repository, or an installation
-   * with the same layout. Links to the repository's own files are redirected into the checkout.
+   * Copies the directory `path` into the set, and returns the path of the copy. Outside directories that its symbolic links point
+   * to are copied too. `top` is the repository, or an installation with the same layout. Links to the repository's own files are
+   * redirected into the checkout.
    * @throws ActivityError when the copy cannot be written.
    */
   directory(path: string, top: string = this.#checkout.repository): Promise<string> {
@@ -139,7 +143,7 @@ export class PrivateCopies {
   }
 
   async #updateAll(linked: Set<string>, top: string): Promise<void> {
-    // `linked` grows during the loop.
+    // `linked` has the outside directories that copied links point to. It grows during the loop.
     for (const path of linked) await this.#update(path, join(this.#set, 'outside', path), top, linked);
   }
 
@@ -158,14 +162,17 @@ export class PrivateCopies {
   }
 
   /**
-   * Builds the mirror rules for one directory. `path` is the directory as requested and `from` is its real path. `modules` is the
+   * Builds the rules for mirroring one directory to `to`: where its symbolic links point, which entries are skipped, and how
+   * paths in launcher scripts are rewritten. `path` is the directory as requested and `from` is its real path. `modules` is the
    * root under which the repository's `node_modules` directories are copied.
    */
   #rules(job: { path: string; from: string; to: string; top: string; linked: Set<string>; modules: string }): MirrorRules {
     const { path, from, to, top, linked, modules } = job;
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
-    const isShared = this.#encloses(from); // e.g. after `python -m venv .`
+    // After `python -m venv .`, the environment is the repository itself, so only its own parts are copied.
+    const isShared = this.#encloses(from);
+    // Maps a link target inside the repository to its counterpart for this checkout. Returns null for any other target.
     const inRepository = (target: string): string | null => {
       const base = [top, repository].find((each) => within(target, each));
       const inner = base === undefined ? null : relative(base, target);
@@ -187,7 +194,7 @@ export class PrivateCopies {
           return target;
         const own = inRepository(target) ?? inRepository(real ?? target);
         if (own !== null) return own;
-        // Redirect a dangling link, since writing through it would create its target.
+        // Point a dangling link into the set, since writing through it would otherwise create its target among the user's files.
         if (real === null) return join(this.#set, 'outside', target);
         return found!.isFile() && !real.includes('/node_modules/') ? null : this.#externalCopyPath(real, linked);
       },
@@ -243,7 +250,8 @@ function withUsableShebang(text: string, directory: string): string {
 }
 
 /**
- * Takes over an unused set unless the checkout already has one, removes sets unused for a day, and returns the stored signatures.
+ * Prepares the directory `set` for the checkout `clone`, and returns the stored signatures. If that directory does not exist yet,
+ * the set of a deleted checkout is renamed to it. Other sets that were not used for a day are removed.
  */
 async function acquireSet(set: string, clone: string): Promise<Record<string, Signatures>> {
   const pool = dirname(set);
@@ -252,7 +260,8 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
   const others = namesIn(pool).map((name) => ({ name, usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0 }));
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
     const [other, owner] = [join(pool, name), readText(join(pool, name, 'owner'))];
-    // If the name does not match the owner, another process is taking the set over. Its rename updated the directory's ctime.
+    // A set is named by the hash of its owner. If the two do not match, another process has just renamed the set to take it over,
+    // and the directory's ctime shows when.
     const isOwned = setName(owner) === name;
     if (other === set || (isOwned && existsSync(owner))) continue;
     const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
@@ -261,7 +270,7 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
       if (to !== null) renameSync(other, to);
       if (to !== null && to !== set) abandoned.push(to);
     } catch {
-      // Another process renamed it first.
+      // Another process renamed this set first.
     }
   }
   mkdirSync(set, { recursive: true });

@@ -27,12 +27,13 @@ const SECRET = /^\.env(?:rc|[._-].+)?$|\.env$|^\.(?:npmrc|netrc|dev\.vars)$|\.(?
  */
 const IGNORED_DIRECTORIES_MAX = 2_000;
 
-/** Outside a git repository every file counts as ignored. */
+/** Scans the working tree at `top`. If it is not a git repository, every file counts as ignored. */
 export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey> {
   const [known, ignored] = await Promise.all([
     listFiles(top, ['--cached', '--others', '--exclude-standard', '--directory', '-t']).catch(() => []),
     listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => ['./']),
   ]);
+  // With `-t`, git prefixes each path with a status letter and a space. `?` means untracked.
   const tracked = new Set(known.filter((line) => !line.startsWith('?')).map((line) => line.slice(2)));
   const manifests = new Set([...tracked].map((path) => basename(path)).filter((name) => MANIFEST.test(name)));
   const dependencies = new Set<string>();

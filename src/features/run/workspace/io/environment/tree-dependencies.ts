@@ -45,8 +45,8 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
 }
 
 /**
- * Reports a changed Composer or Pipenv lock file as unsupported, because those tools load whatever is installed without checking
- * it. Bundler and Gradle detect a mismatch themselves.
+ * Reports a changed Composer or Pipenv lock file as unsupported, because those tools would use the installed packages without
+ * comparing them with the lock file. Bundler and Gradle detect a mismatch themselves.
  */
 const reportUnsupportedManagers: Installer = async (request) => {
   const [changed] =

@@ -1,6 +1,6 @@
 /**
- * Reads what is needed to compare a workspace with its base commit: the base's entries, ignore rules and attributes. They come
- * from git's objects, which an agent cannot modify.
+ * Reads what is needed to compare an agent's workspace with its base commit: the base's files (`entries`), ignore rules and git
+ * attributes. They come from git's objects, which an agent cannot modify.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,7 +14,7 @@ export interface BaseSnapshot {
   /** The base's own `.gitignore` rules in order of precedence, without those that `excludeRules` adds. */
   readonly rules: readonly string[];
   readonly hasAttributes: boolean;
-  /** Whether one of its `.gitattributes` files assigns a filter. */
+  /** Whether one of the base's `.gitattributes` files assigns a git filter, such as Git LFS. */
   readonly assignsFilters: boolean;
 }
 
@@ -24,6 +24,7 @@ const texts = new Map<string, string>();
 export const splitNul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
 
 export async function readBaseSnapshot(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<BaseSnapshot> {
+  // Returns the regular files (git mode 100...) with this name, in any directory.
   const named = (name: string): readonly Entry[] =>
     entries.filter((entry) => isNamed(entry.path, name) && entry.mode.startsWith('100'));
   const ignores = named('.gitignore').toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
@@ -48,6 +49,7 @@ async function readBlobTexts(
   if (missing.length === 0) return found;
   const done = await git(io, ['cat-file', '--batch'], { ...options, stdin: missing.map((file) => `${file.sha}\n`).join('') });
   let at = 0;
+  // For each object, git prints the line `<id> <type> <size>`, then the content and a newline (byte 10).
   for (const file of missing) {
     const end = done.bytes.indexOf(10, at);
     const size = Number(done.bytes.toString('utf8', at, end).split(' ')[2]);

@@ -9,8 +9,10 @@ const OWN_REF_PREFIXES = ['refs/heads/skein/', 'refs/skein/'] as const;
 /** The ref that records the remaining work of a restore in progress. It is local to one repository and is never backed up. */
 export const RESTORING_REF = 'refs/skein/restoring';
 
+/** Maps ref names to object ids. */
 export type Refs = Map<string, string>;
 
+/** Returns the options for running git in the git directory that all working trees of the repository at `top` share. */
 async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
   const { commonDir } = await repositoryAt(io, top);
   return { cwd: commonDir, gitDir: commonDir };
@@ -53,7 +55,10 @@ export async function bundleRefs(io: GitIo, top: string, file: string): Promise<
   return parseRefs(await gitOk(io, ['bundle', 'list-heads', file], await commonDirOptions(io, top)));
 }
 
-/** Imports a bundle's objects. Rejects if any of `wanted`, or an object reachable from them, is still missing afterwards. */
+/**
+ * Imports a bundle's objects. Rejects if any object id in `wanted`, or an object reachable from them, is still missing
+ * afterwards. The `DURABLE` settings make git flush its writes to disk.
+ */
 export async function unbundle(io: GitIo, top: string, file: string, wanted: readonly string[]): Promise<void> {
   const options = { ...(await commonDirOptions(io, top)), config: [...DURABLE, 'transfer.fsckObjects=true'] };
   await gitOk(io, ['bundle', 'unbundle', file], options);

@@ -1,7 +1,7 @@
 /**
- * A pool of checkouts that a run has finished with, so that the next checkout writes only the files that differ. Only the process
- * that created a checkout reuses it, because the expected contents come from an in-memory git index that no other program can
- * modify.
+ * A pool of checkouts that a run has finished with, so that the next checkout writes only the files that differ. To find the
+ * files that a program modified, a checkout is compared with the git index from its creation. That index is kept in memory, where
+ * no other program can modify it, so only the process that created a checkout can reuse it.
  */
 import { lstatSync, mkdirSync, renameSync } from 'node:fs';
 import { join, sep } from 'node:path';
@@ -21,6 +21,10 @@ export interface PristineCheckout {
   readonly folderMode: number;
 }
 
+/**
+ * The checkouts of one run, all under `root`. `lent` has those in use, by path, and `spare` has those that await reuse.
+ * `released` counts the releases, to name the spares. Directories are moved to `trash` to be deleted in the background.
+ */
 interface Pool {
   readonly root: string;
   readonly trash: string;
@@ -49,8 +53,8 @@ export async function openCheckoutPool(places: Places, run: string): Promise<() 
 }
 
 /**
- * Moves a spare checkout to `tree`, which must not exist, and keeps only its unmodified files. Returns null, leaving nothing at
- * `tree`, if there is no usable spare.
+ * Moves a spare checkout to `tree`, which must not exist. `scrub` then deletes everything but its unmodified files. Returns null,
+ * leaving nothing at `tree`, if there is no usable spare.
  */
 export async function takeSpare(tree: string, { objectFormat }: Repository): Promise<PristineCheckout | null> {
   const pool = findPool(canonical(tree));
@@ -84,8 +88,8 @@ export function releaseCheckout(tree: string): void {
 }
 
 /**
- * Marks a checkout as in use while `job` runs. If it is released meanwhile it is not reused, because a program that is still
- * exiting could write into another task's files.
+ * Marks a checkout as in use while `job` runs. A checkout that is released during the job is not reused, because a program that
+ * is still exiting could write into another task's files.
  */
 export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Promise<T> {
   const path = canonical(tree);
@@ -115,6 +119,6 @@ function move(from: string, to: string): boolean {
     renameSync(from, to);
     return true;
   } catch {
-    return false; // it is gone or a program removed its permissions, so a new checkout is made instead
+    return false; // the directory is gone or a program removed its permissions, so a new checkout is made instead
   }
 }
