@@ -1,7 +1,7 @@
 /**
  * Checks out a git tree into a private directory with its own `.git`. Tools that ask git for files or HEAD work there, but cannot
- * reach the user's refs, config or stash. Files get the same content as in the user's own checkout, including filters and line
- * endings.
+ * reach the user's refs, config or stash. Files get the same content as in the user's own checkout. For that, the user's
+ * "conversions" are applied: line ending settings, attributes, and git filters such as Git LFS.
  */
 import { appendFileSync, existsSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -44,6 +44,7 @@ export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   await checkOutSubmodules(io, repository, into, index);
 };
 
+/** The user's HEAD commit, its time in seconds, and the user's tags. */
 interface History {
   readonly head: string | null;
   readonly time: number;
@@ -66,7 +67,10 @@ async function readHistory(io: GitIo, repository: Repository): Promise<History> 
   return history;
 }
 
-/** A submodule stays empty when the user has not initialised it, or their copy lacks the commit. Nothing is fetched. */
+/**
+ * Checks out the submodules in `index` from the user's copies of them. A submodule stays empty when the user has not initialised
+ * it, or their copy lacks the commit. Nothing is fetched.
+ */
 async function checkOutSubmodules(io: GitIo, parent: Repository, into: string, index: Buffer): Promise<void> {
   if (!index.includes('.gitmodules')) return;
   for (const { mode, path, sha } of parseIndex(index, parent.objectFormat) ?? []) {
@@ -100,21 +104,27 @@ export async function checkOut(io: GitIo, repository: Repository, request: Check
   return writeCheckout(io, repository, await readConversions(io, repository), request, null);
 }
 
-/** Like `checkOut`, but starts from a spare checkout if the run has one. Return it to the pool with `releaseCheckout`. */
+/**
+ * Like `checkOut`, but reuses a checkout that the run has finished with, if its pool has one. Return the result to the pool with
+ * `releaseCheckout` in checkout-pool.ts.
+ */
 export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
   const conversions = await readConversions(io, repository);
   const spare = await takeSpare(request.into, repository);
   let made = await writeCheckout(io, repository, conversions, request, spare?.index ?? null);
   const conversion = conversionKey(repository, conversions, made.index);
   if (spare !== null && spare.conversion !== conversion) {
-    // Git does not rewrite a file because its attributes changed.
+    // The reused checkout was written with other conversions. Git does not rewrite a file just because its attributes changed, so
+    // start again from an empty directory.
     await removeTree(request.into);
     made = await writeCheckout(io, repository, conversions, request, null);
   }
+  // Both reuse and converted files rely on timestamps to detect modified files later.
   if (registerCheckout(request.into, made.index, conversion) || made.converts) await setTimeout(CLOCK_TICK_MS);
   return made;
 }
 
+/** Returns a string that differs if two checkouts would convert file contents differently. */
 function conversionKey({ objectFormat }: Repository, { settings, attributes }: Conversions, index: Buffer): string {
   const entries = index.includes('.gitattributes') ? parseIndex(index, objectFormat)! : [];
   const files = entries.filter(({ path }) => isNamed(path, '.gitattributes')).map(({ mode, path, sha }) => [mode, path, sha]);
@@ -149,7 +159,8 @@ async function writeCheckout(
   const converts = index.includes('.gitattributes') || conversions.attributes !== '' || conversions.settings.length > 0;
   if (!converts) return { inTree, index, converts };
 
-  // Filters run in a second pass over only the files that they apply to, so a repository without filters pays nothing.
+  // Filters run in a second pass, which rewrites only the regular files (mode 100...) that have a filter. A repository without
+  // filters skips that pass. "Smudge" is git's term for filtering on checkout.
   const entries = parseIndex(index, repository.objectFormat)!;
   const files = entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !path.includes('\uFFFD') ? [path] : []));
   const assigns = (path: string): boolean =>
@@ -171,7 +182,10 @@ async function writeCheckout(
   return { inTree, index: readFileSync(join(gitDir, 'index')), converts };
 }
 
-/** Extracts the error messages of git and the filter, omitting lines that echo Skein's wrapper command. */
+/**
+ * Extracts the error messages of git and the filter. Lines that only echo the shell wrapper that filters.ts puts around a filter
+ * command are omitted.
+ */
 export function filterFailure(stderr: string): string {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '' && !line.includes('|| exit; unset GIT_DIR'));
   return lines.slice(-5).join('; ').slice(0, 1000);

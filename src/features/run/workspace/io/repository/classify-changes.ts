@@ -1,6 +1,7 @@
 /**
- * Classifies the differences between an agent's workspace and its base commit into changes to commit and violations, such as
- * unsafe paths and oversized files, that are left out.
+ * Classifies the differences between an agent's workspace and its base commit. Each difference is either a change to commit, or a
+ * violation that is left out of the commit, such as an unsafe path or an oversized file. `GITLINK` is git's file mode for a
+ * submodule.
  */
 import { accessSync, type BigIntStats, constants, lstatSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,12 +16,15 @@ const TOTAL_BYTES_MAX = 1024 * 1024 * 1024;
 
 export interface Workspace {
   readonly tree: string;
-  /** Output of `ls-files -t -m -d -o`: `C path`, `R path` or `? path`. */
+  /**
+   * Output of `git ls-files -t -m -d -o`: `C path` for a changed file, `R path` for a removed file, and `? path` for an untracked
+   * one.
+   */
   readonly listing: readonly string[];
   readonly base: readonly Entry[];
   /** Index entries that the agent staged or an earlier attempt added. */
   readonly staged: readonly Entry[];
-  /** Untracked paths that existed before the agent started. Folders end in `/`. */
+  /** Untracked paths that existed before the agent started, and so are not part of its change. Folders end in `/`. */
   readonly prepared: readonly string[];
   /** True if filters or line ending settings can make an unmodified file differ from its blob. */
   readonly converts: boolean;
@@ -35,7 +39,10 @@ export interface ClassifiedChanges {
   readonly violations: readonly work.Violation[];
 }
 
-/** `isInLfs` tells whether Git LFS stores a file's content outside git, in which case its size does not count. */
+/**
+ * Classifies the workspace's differences. `isInLfs` tells whether Git LFS stores a file's content outside git, in which case its
+ * size does not count.
+ */
 export async function classifyChanges(
   workspace: Workspace,
   isInLfs: (path: string) => Promise<boolean>,
@@ -46,12 +53,14 @@ export async function classifyChanges(
   const violations: work.Violation[] = [];
   const refuse = (rule: work.Violation['rule'], detail: string): void => void violations.push({ rule, detail });
   const names = new PathCollisionIndex();
-  // Only new names can collide, so skip indexing a large tree if there are none.
+  // `names` detects paths that would be the same on a case-insensitive file system. Only new paths can collide, so skip indexing
+  // a large tree if there are none.
   if ([...changed].some((path) => !entries.has(path))) for (const { path } of base) if (!removed.has(path)) names.add(path);
   const written: string[] = [];
   let total = 0;
   for (const path of [...changed].filter((one) => !removed.has(one)).toSorted()) {
     const before = entries.get(path);
+    // Git lists a nested repository as a directory. It is accepted only as a submodule.
     if (path.endsWith('/')) {
       if (!gitlinks.some((link) => `${link.path}/` === path))
         refuse('unsafe-path', `${path}: a repository inside the repository; remove its .git or the directory`);
@@ -59,6 +68,7 @@ export async function classifyChanges(
     }
     const file = tryLstat(join(tree, path));
     if (file === null) {
+      // A name that is not valid UTF-8 was decoded with replacement characters, so the file cannot be found.
       if (path.includes('\uFFFD')) refuse('unsafe-path', `${path}: ${pathProblem(path)}`);
       continue;
     }
@@ -67,6 +77,8 @@ export async function classifyChanges(
       else removed.add(path); // a file became a directory, whose contents are listed separately
       continue;
     }
+    // With conversions, git may list an untouched file as changed. Skip the file if its metadata (`stamp`) is the same as at
+    // checkout.
     if (workspace.converts && before?.stamp === fileStamp(file)) continue;
     const link = file.isSymbolicLink() ? readlinkSync(join(tree, path)) : null;
     const collides = before === undefined ? names.collision(path) : null;
@@ -100,6 +112,7 @@ export async function classifyChanges(
   };
 }
 
+/** Combines git's listing and the agent's staged entries into removed paths, changed paths and staged submodule commits. */
 function differences(
   { tree, listing, staged, prepared }: Workspace,
   entries: ReadonlyMap<string, Entry>,

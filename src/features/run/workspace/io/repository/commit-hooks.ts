@@ -1,7 +1,7 @@
 /**
- * Runs the repository's commit hooks on the commits that `skein land` is about to add. They run as the user in a private checkout
- * with the commit staged, so a rejection leaves the user's working tree untouched. The user's versions of the hooks, their
- * configuration and their scripts are used, even if the commits change them.
+ * Runs the repository's commit hooks on the commits that `skein land` is about to add. The hooks run as the user, in a private
+ * checkout with the commit staged, so a rejection leaves the user's working tree untouched. If the commits change a hook, its
+ * configuration or a script that it calls, the user's version of that file is used.
  */
 import {
   accessSync,
@@ -37,7 +37,10 @@ export interface HookedCommit {
 }
 
 export type HookOutcome =
-  /** `kept` lists the changed hook files for which the user's version was used. */
+  /**
+   * `messages` are the commit messages as the hooks left them. `kept` lists the changed hook files for which the user's version
+   * was used. On failure, `what` completes the sentence "the hook ... the commit", and `lines` has the details.
+   */
   | { readonly ok: true; readonly messages: readonly string[]; readonly kept: readonly string[] }
   | {
       readonly ok: false;
@@ -65,7 +68,10 @@ const SCRIPT_BYTES_MAX = 1024 * 1024;
 /** Configuration files of hook managers (husky, pre-commit, lefthook, lint-staged, commitlint, overcommit). */
 const HOOK_CONFIGURATION =
   /^\.(husky|lefthook)\/|(^|\/)(\.pre-commit-config\.ya?ml|\.?lefthook(-local)?\.\w+|\.overcommit\.yml|\.(husky|lintstaged|commitlint)rc(\.\w+)?|(lint-staged|commitlint)\.config\.\w+)$/;
-/** Settings that describe the user's own git directory, or would let the checkout reach a remote. */
+/**
+ * Git settings that are not copied into the checkout, because they describe the user's own git directory or would let the
+ * checkout reach a remote.
+ */
 const NOT_COPIED = /^(core|extensions|filter|include|includeif|index|lfs|remote|branch|submodule)\./;
 
 export async function findCommitHooks(io: GitIo, { top }: Repository): Promise<Hooks> {
@@ -74,6 +80,10 @@ export async function findCommitHooks(io: GitIo, { top }: Repository): Promise<H
   return { directory, names: HOOKS.filter((name) => isExecutable(join(directory, name))) };
 }
 
+/**
+ * For each commit in turn, points the checkout's branch at the parent, stages the commit's tree, and runs the hooks. Stops at the
+ * first hook that fails or stages further changes.
+ */
 export async function runHooks(io: GitIo, repository: Repository, run: HookRun): Promise<HookOutcome> {
   const { hooks, branch, commits, into } = run;
   const from = commits[0]!.parent;
@@ -88,6 +98,7 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
     writeFileSync(join(into, '.git', branch), `${parent}\n`);
     await gitOk(io, ['read-tree', '--reset', '-u', tree], inTree);
     const changed = splitNul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-status', '--no-renames', from, tree], inTree));
+    // `changed` alternates between a status letter (`D` for deleted) and a path.
     const changedHookFiles = changed.filter((path, i) => i % 2 === 1 && isHookFile(path));
     const staged = changedHookFiles.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
     // Restore the user's hook files in the working tree only. The index keeps the commit's version, so a hook sees the full
@@ -169,8 +180,8 @@ async function hookCheckout(
 }
 
 /**
- * Returns a test of whether a path is part of the hooks: a file in their folder, their configuration, or a script that these
- * refer to.
+ * Returns a function that tells whether a path is part of the hooks: a file in the hooks folder, a hook manager's configuration,
+ * or a script that any such file refers to.
  */
 async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: string): Promise<(path: string) => boolean> {
   const folder = `${relative(top, hooks.directory)}/`;

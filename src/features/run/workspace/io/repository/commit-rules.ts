@@ -32,6 +32,7 @@ export async function applyCommitRules(
 ): Promise<(LandPlan & { readonly notes: readonly string[] }) | LandRefusal> {
   const repository = await repositoryAt(io, top);
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  // In the plan, `was` is a task's commit on the run's branch, and `commit` is its counterpart for the user's branch.
   const drafts: (CommitText & { readonly task: string; readonly parent: string })[] = [];
   for (const [i, { task, was, commit }] of plan.commits.entries()) {
     const [before, draft] = [await readCommit(io, was, inside), await readCommit(io, commit, inside)];
@@ -63,6 +64,8 @@ export async function applyCommitRules(
   const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
   if (setting.exitCode !== 0) return signingRefusal(setting.stderr);
   const signs = setting.stdout.toString().trim() === 'true';
+  // Rebuild the chain of commits with their final messages. A commit whose id is unchanged already exists and is not written
+  // again.
   let parent = plan.from;
   const commits: LandPlan['commits'][number][] = [];
   for (const [i, draft] of drafts.entries()) {
@@ -102,7 +105,10 @@ function withSkeinTrailers(message: string, original: string): string {
   return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task): .*\n/gm)?.join('') ?? ''}`;
 }
 
-/** The user is the committer, because a signature is verified against the committer's address. */
+/**
+ * Creates a signed version of the commit. The user is the committer, because a signature is verified against the committer's
+ * address.
+ */
 function sign(io: GitIo, { top }: Repository, commit: CommitText): ReturnType<GitIo['exec']> {
   const [, name = '', email = '', date = ''] = /^(.*) <(.*)> (.*)$/.exec(commit.authorLine) ?? [];
   const settings = [...DURABLE, 'i18n.commitEncoding=UTF-8'].flatMap((setting) => ['-c', setting]);

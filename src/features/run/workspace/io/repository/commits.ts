@@ -1,6 +1,6 @@
 /**
- * Reads and writes git commit objects. Commits are immutable and each task refers to about ten, so recent ones are cached in
- * memory.
+ * Reads and writes git commit objects. Each task refers to about ten commits, and commits are immutable, so the recently used
+ * ones are cached in memory.
  */
 import { gitFailure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
@@ -70,8 +70,8 @@ export async function writeCommit(objects: string, commit: CommitText, durable =
 }
 
 /**
- * Returns the values of one of Skein's trailers, in order. They are found even if a `commit-msg` hook appended a paragraph after
- * them.
+ * Returns the values of one of Skein's trailers, in order. A trailer is a line such as `Skein-Task: parser` at the end of a
+ * commit message. Trailers are found even if a `commit-msg` hook appended a paragraph after them.
  */
 export function trailers(message: string, key: string): readonly string[] {
   const prefix = `${key}: `;

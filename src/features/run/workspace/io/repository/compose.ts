@@ -25,10 +25,11 @@ export async function mergeTrees(
     readCommit(io, change, options),
   ]);
   if (ours.tree === from.tree) return { ok: true, tree: theirs.tree };
+  // Try the shortcut for two sides whose changes do not overlap.
   const disjoint = await mergeDisjoint(io, options, from.tree, ours.tree, theirs.tree);
   if (disjoint !== null) return { ok: true, tree: disjoint };
-  // The real history may give a different merge base, and git before 2.40 cannot be given one. Merge stand-in commits that have
-  // the right ancestry instead.
+  // Git would derive the merge base from the real history, which may not give `base`, and git before 2.40 has no option to set
+  // it. So merge placeholder commits that have the same trees and the right ancestry.
   const standIn = (tree: string, parent: string | null): Promise<string> =>
     writeCommit(options.objects, buildCommit({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
   const root = await standIn(from.tree, null);
@@ -43,7 +44,10 @@ export function composeActivity(options: { readonly places: Places }): ActivityF
   };
 }
 
-/** Options for git commands that read and write the user's objects without their configuration. */
+/**
+ * Returns the options for git commands that read and write the objects of the user's repository, but use none of the user's
+ * configuration.
+ */
 export async function runtimeGit(
   io: GitIo,
   places: Places,

@@ -1,7 +1,7 @@
 /**
- * Applies the user's git filters (Git LFS, git-crypt, any `filter.<name>`) to private checkouts. The commands come only from the
- * user's configuration. They run in the user's working tree, which has their keys and where an agent cannot replace a script. Git
- * LFS uses the user's local store and never the network.
+ * Applies the user's git filters (Git LFS, git-crypt, any `filter.<name>`) to private checkouts. The filter commands come only
+ * from the user's configuration. They run in the user's working tree, which has the user's keys and where an agent cannot replace
+ * a script. Git LFS uses the user's local store and never the network.
  */
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,6 +9,10 @@ import { join, resolve } from 'node:path';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
 
+/**
+ * The settings of one filter. `smudge` converts a blob to a working file, `clean` converts it back, and `process` is a
+ * long-running command that does both.
+ */
 type Driver = Partial<Record<'clean' | 'smudge' | 'process' | 'required', string>>;
 
 /** The user's settings for converting between working files and blobs, apart from `.gitattributes` files. */
@@ -18,18 +22,19 @@ export interface Conversions {
   readonly settings: readonly string[];
   /** The text of `.git/info/attributes`. */
   readonly attributes: string;
-  /** Whether that file or the global one assigns a filter. */
+  /** Whether `.git/info/attributes` or the global attributes file assigns a filter. */
   readonly assignsFilters: boolean;
   readonly lfsStore: string;
 }
 
 const KEYS = '^(filter\\..*\\.(clean|smudge|process|required)|lfs\\.storage|core\\.(autocrlf|eol|attributesfile))$';
+/** Git LFS commits a small "pointer" file in place of the content. */
 const POINTER_START = 'version https://git-lfs.github.com/spec/';
 const POINTER = /^version \S+\n(?:ext-.*\n)*oid sha256:([0-9a-f]{64})\nsize \d+\n$/;
 const POINTER_BYTES_MAX = 1024; // by the Git LFS specification
 /**
- * Variables that `git.ts` sets to isolate git from the user's repository and configuration. A filter needs both, so they are
- * unset for it.
+ * Variables that `git.ts` sets to isolate git from the user's repository and configuration. A filter needs that repository and
+ * configuration, so these variables are unset for it.
  */
 const ISOLATION_VARIABLES =
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_CONFIG_GLOBAL GIT_CONFIG_SYSTEM GIT_CONFIG_PARAMETERS ' +
@@ -67,7 +72,10 @@ export async function readConversions(io: GitIo, repository: Repository): Promis
 
 export const mentionsFilter = (attributes: string): boolean => attributes.includes('filter=');
 
-/** Maps each path that has a filter to the filter's name, according to the `.gitattributes` files in `options.index`. */
+/**
+ * Maps each path that has a filter to the filter's name, according to the `.gitattributes` files in the git index that `options`
+ * selects.
+ */
 export async function filtersByPath(
   io: GitIo,
   options: GitOptions,
@@ -142,6 +150,10 @@ export function unconfiguredFilterMessage(filter: string): string {
 
 const isLfs = (driver: Driver): boolean => /\bgit[- ]lfs(?:\.exe)?["']? /.test(driver.process ?? driver.clean ?? '');
 
+/**
+ * Returns the filter's commands, each prefixed with shell code that enters the user's working tree and restores the user's git
+ * environment. Git expands `%` in `clean` and `smudge` commands, so the prefix escapes it there.
+ */
 function filterCommands(repository: Repository, driver: Driver): readonly (readonly [part: string, command: string])[] {
   const exports = ['GIT_CONFIG_GLOBAL', 'GIT_CONFIG_SYSTEM', 'GIT_CONFIG_NOSYSTEM'].flatMap((name) => {
     const value = process.env[name];
