@@ -1,11 +1,11 @@
 /**
  * Examines a change whose checks pass. It runs the previous tests against the new code, to find weakened tests that need review.
  * It also runs the new tests and the task's checks against the previous code, to find evidence that verifies the change. Verdicts
- * are cached, so a check is not run twice on the same tree without reason.
+ * come from the cache where possible.
  *
  * The input, `Accepted`, has the verdicts on the changed tree. `compared` pairs each of the run's checks `before` and `after` the
  * change, `taskChecks` are the task's own checks, and `guards` are the checks of tasks that have already landed. A check that
- * `isSetAside` is optional and already failed before, so it is ignored.
+ * `isSetAside` is optional and did not pass before the change, so it is ignored.
  *
  * `swapTests` builds a tree with the code of one side of the change and the tests of the other side. Its result lists the test
  * files (`tests`) and the check scripts and configuration (`settings`) that it swapped. `TrialRuns.verdicts` runs checks on such
