@@ -169,7 +169,7 @@ export interface AgentChoice {
     readonly tokens: number | null;
     /**
      * Settings for the model's prompt. `map` is the size in characters of the repository overview that it includes, and `share`
-     * is whether tasks share that overview. `prune` is whether text is dropped from earlier messages. `cache` is how prompt
+     * is whether all tasks get the same overview. `prune` is whether text is dropped from earlier messages. `cache` is how prompt
      * caching is requested.
      */
     readonly context?: {
