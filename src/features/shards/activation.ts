@@ -1,7 +1,12 @@
 /**
- * Decides whether a shard (a long-lived worker process) may act. It is `active` if no halt covers it and, if it has a role, it
- * holds that role's lease; other shards with the role are on `standby`. This file sends the resulting mode to the shard's actor,
- * runs `onActive` while the mode is `active`, and confines handlers to the term of the lease.
+ * Decides whether a shard (a long-lived worker process) may act. Its mode is `halted`, `standby` or `active`.
+ *
+ * A shard may have a "role": a name under which only one shard acts at a time. The shard that holds the role's lease in the
+ * coordination store is `active`, and the others with that role are on `standby`. A "term" is one uninterrupted period of
+ * holding the lease, and `roleFence` is the lease's fencing token. A shard without a role is `active` unless a halt covers it.
+ *
+ * This file sends the mode to the shard's actor, runs `onActive` while the mode is `active`, and aborts handlers when a term
+ * ends.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as after } from 'node:timers/promises';
@@ -14,7 +19,7 @@ import type { SharedLease } from '../../core/structures/index.ts';
 import { type HaltState, watchHaltState } from './halt-state.ts';
 import { leaseOptions } from './leases.ts';
 
-const STOPPING_MS = 200; // on close; if handlers take longer to stop, the role is kept until its lease expires
+const STOPPING_MS = 200; // how long `close` waits for handlers; if they take longer, the role is kept until its lease expires
 const POLL_MS = 10;
 const RETRY_MS = 1000;
 
@@ -24,7 +29,7 @@ export interface ActivationOptions {
   readonly haltScopes: readonly string[];
   readonly role: string | undefined;
   readonly leaseMs: number;
-  /** Must not reject. */
+  /** Called each time the shard becomes active. `signal` aborts when it stops being active. Must not reject. */
   readonly onActive: (signal: AbortSignal, roleFence: number | null) => Promise<void>;
 }
 
@@ -32,7 +37,7 @@ export class Activation {
   readonly #options: ActivationOptions;
   readonly #halts: HaltState;
   #lease: HeldLease | null = null;
-  /** Aborted when the role is lost; null while it is not held. */
+  /** The current term. It is aborted when the role is lost, and null while the role is not held. */
   #term: AbortController | null = null;
   /** Aborted when the mode stops being `active`. */
   #active: AbortController | null = null;
@@ -89,7 +94,7 @@ export class Activation {
     const mode = this.#mode;
     if (mode === null || this.#isClosed) return;
     this.#options.host.say(fleet.ModeIntent, { mode }).then(
-      () => mode !== this.#mode && this.announce(), // a retry may have overtaken a later mode
+      () => mode !== this.#mode && this.announce(), // the mode changed meanwhile, and this older message may have arrived last
       () => setTimeout(() => this.announce(), RETRY_MS).unref(),
     );
   }
@@ -142,6 +147,7 @@ export class Activation {
   }
 }
 
+/** Whether any shard holds the lease `key`. */
 async function isHeld({ register }: OpenHost, key: string): Promise<boolean> {
   const entry = await new Promise<Registered | null>((resolve) => register!.read(key, (_error, found) => resolve(found)));
   return entry !== null && (JSON.parse(entry.value) as SharedLease).holder !== null;

@@ -27,7 +27,11 @@ export class Helpers {
     this.#openShard = openShard;
   }
 
-  /** A helper has the access rules of its origin, and every halt of the origin covers it. */
+  /**
+   * Starts a helper with the origin's handlers for `capabilities`, through the program's `start` option or else in this process.
+   * The helper has the access rules of its origin, and every halt of the origin covers it. `closed` aborts when the origin
+   * closes.
+   */
   async start({ name, kind, capabilities }: fleet.StartCall, register: Register, closed: AbortSignal): Promise<null> {
     const { handlers, room, haltScopes } = this.#settings;
     const only = <T>(all: Iterable<readonly [string, T]>): Record<string, T> =>
@@ -60,7 +64,8 @@ export class Helpers {
   }
 
   /**
-   * Opens a helper in this process. It runs only while it holds the lease on its name, of which the fleet has a limited number.
+   * Opens a helper in this process. The helper runs only while it holds the lease on its name. A group of shards has a fixed set
+   * of helper names, so these leases limit the number of helpers.
    */
   async #startHere(options: ShardOptions, register: Register, closed: AbortSignal): Promise<void> {
     closed.throwIfAborted();

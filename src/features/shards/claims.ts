@@ -1,6 +1,7 @@
 /**
- * Mutual exclusion for shard handlers that work on the same entity. A handler first acquires the entity's claim, a lease in the
- * coordination store that all hosts of a state directory share, and may act only while it holds it.
+ * Mutual exclusion for shard handlers that work on the same entity, which is an id that a request names. A handler first acquires
+ * the entity's claim, a lease in the coordination store that all hosts of a state directory share, and may act only while it
+ * holds that lease.
  */
 import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
@@ -11,7 +12,10 @@ export interface ClaimOptions {
   readonly entity: string;
   /** The holder's id. It is unique to this attempt, because an earlier attempt at the same request may still be stopping. */
   readonly who: string;
-  /** The lease is renewed every third of this time. A handler that is aborted gets another half of it to stop. */
+  /**
+   * The lease's duration. It is renewed every third of this time. If renewal fails, the handler is aborted and has half of this
+   * time to stop.
+   */
   readonly leaseMs: number;
   readonly signal: AbortSignal;
   /** Aborted when the shard closes. The lease is then neither renewed nor released. */
@@ -19,9 +23,9 @@ export interface ClaimOptions {
 }
 
 /**
- * Waits for the claim, runs `act` with its fencing token, and releases the claim when `act` ends. The signal passed to `act`
- * aborts if the request is cancelled or the claim is lost. An `act` that ignores a cancellation keeps others waiting. If the
- * claim was lost, its result is discarded and the call rejects.
+ * Waits for the claim, runs `act` with the claim's fencing token, and releases the claim when `act` ends. The signal passed to
+ * `act` aborts if the request is cancelled or the claim is lost. If `act` ignores a cancellation, other handlers keep waiting. If
+ * the claim was lost, the result of `act` is discarded and the call rejects.
  */
 export async function underClaim<T>(
   { register, entity, who, leaseMs, signal, closed }: ClaimOptions,

@@ -1,6 +1,7 @@
 /**
- * Watches whether a halt covers a shard (a long-lived worker process). The host enforces halts on handlers by itself; this lets
- * the shard also stop offering and assigning work. All shards of a process share one connection to each halt record (`halt.db`).
+ * Watches whether a halt covers a shard (a long-lived worker process). The host already stops the handlers of a halted shard.
+ * With this file, the shard also stops offering and assigning work. Halts are read from the "halt record", the file `halt.db` in
+ * the state directory. All shards of a process share one connection (`HaltRegister`) to each such file.
  */
 import { join } from 'node:path';
 import { type HaltLog, LEASE_LIFE } from '../../core/protocol/index.ts';
@@ -23,10 +24,14 @@ interface Watched {
 
 const watched = new Map<string, Watched>();
 
-/** The record must exist. `onChange` is called after every new order, whatever its scope. Throws `HaltRecordError`. */
+/**
+ * Watches the halts on `scopes` and on `global`. `onChange` is called after every new halt order, whatever its scope. The halt
+ * record must exist. Throws `HaltRecordError`.
+ */
 export function watchHaltState(home: string, scopes: readonly string[], onChange: () => void): HaltState {
   const path = join(home, 'halt.db');
   const known = watched.get(path);
+  // Share the existing connection, unless the file has been removed or replaced since it was opened.
   const record = known?.register.isInPlace === true ? known : watch(path);
   const { register, listeners, stop } = record;
   const listener = (): void => onChange();
@@ -62,7 +67,10 @@ function readHaltEpoch(register: HaltRegister): number {
   return readHaltLog(register)?.epoch ?? UNREADABLE;
 }
 
-/** Returns the halt log, or null if it cannot be read, or if it mirrors another machine's record and its lease has expired. */
+/**
+ * Returns the halt log, or null if it cannot be read. It also returns null if the file mirrors another machine's halts and that
+ * machine was last heard from (`heardAgo`) more than a lease period ago.
+ */
 function readHaltLog(register: HaltRegister): HaltLog | null {
   try {
     const log = register.read();

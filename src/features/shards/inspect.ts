@@ -22,7 +22,7 @@ export interface ShardReading {
   readonly name: string;
   readonly fleet: string;
   readonly address: string;
-  /** Its name for `skein verify`, `skein dlq` and `skein halt`. */
+  /** The name of the shard's ledger, by which `skein verify`, `skein dlq` and `skein halt` address it. */
   readonly ledger: string;
   readonly state: Exclude<fleet.ShardStatus, 'ended'> | fleet.Pause | 'retired' | 'stopped' | 'unresponsive';
   readonly pid: number | null;
@@ -32,7 +32,7 @@ export interface ShardReading {
   readonly capabilities: readonly string[];
   readonly activeTasks: number;
   readonly openRequests: number;
-  /** This and the totals are null unless the shard answered. */
+  /** `load` and the three statistics after it are null unless the shard is running and answered. */
   readonly load: number | null;
   readonly completed: number | null;
   readonly failed: number | null;
@@ -40,9 +40,9 @@ export interface ShardReading {
 }
 
 export interface ShardsReading {
-  /** Sorted by fleet and name, without helpers that have stopped. */
+  /** Sorted by fleet and name. Helpers, which autoscaling adds, are left out once they have stopped. */
   readonly shards: readonly ShardReading[];
-  /** The health graph of each fleet, from the shard with the most complete copy. */
+  /** The health of the components that each fleet (group of shards) reports on, read from the shard with the freshest copy. */
   readonly health: readonly (HealthNode & { readonly fleet: string })[];
   readonly unreadable: readonly { readonly path: string; readonly detail: string }[];
 }
@@ -84,6 +84,7 @@ export async function retireShard(home: string, { name, address }: ShardReading,
   }
   for (const until = Date.now() + RETIRED_MS_MAX; Date.now() < until; await after(POLL_MS)) {
     const { owner, records } = readStore(path, [[fleet.FLEET_ACTOR, fleet.ENDED_TABLE]]);
+    // `owner` is the id of the process that has the store open. A shard that has retired leaves a record in `ENDED_TABLE`.
     if (owner !== null) continue;
     if (records.length > 0) return { ok: true, value: null };
     return refuse('refused', `${name} stopped before it had handed over its work`, [], 'reopen it to resume its requests');
@@ -106,6 +107,10 @@ function countUpdates({ records }: StoreReading): number {
   return versions.reduce((sum, version) => sum + version, 0);
 }
 
+/**
+ * Describes one shard from its store and, if it is running, from its live status. Returns null for a stopped helper, which is a
+ * shard with an `origin`.
+ */
 async function readShard(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
   const rows = (name: string): unknown[] => records.flatMap(({ table, value }) => (table === name ? [JSON.parse(value)] : []));
   const [stored] = rows(fleet.SHARD_TABLE) as fleet.ShardRecord[];

@@ -19,8 +19,8 @@ export function leaseOptions(register: Register, key: string, holder: string): O
 }
 
 /**
- * The shards of this process, by fleet. Only the first contends for the lease: they would all die together, so more would only
- * add load.
+ * For each group of shards, the `contend` functions of its shards in this process. Only the first shard contends for the leader
+ * lease. The shards of a process all die together, so further contenders would only add load.
  */
 const candidates = new Map<string, (() => void)[]>();
 
@@ -30,7 +30,7 @@ const candidates = new Map<string, (() => void)[]>();
 export function standForLeader(host: OpenHost, fleetId: string): () => Promise<void> {
   let token = 0;
   let lease: HeldLease | null = null;
-  // Fails only if the host has closed.
+  // Sending fails only if the host has closed, so the error is ignored.
   const notifyActor = (leads: boolean): void => void host.say(fleet.LeadIntent, { token, leads }).catch(() => {});
   const contend = (): void => {
     lease ??= new HeldLease({

@@ -41,15 +41,17 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
   const { leaseMs } = { ...FLEET_TIMING, ...room.timing };
   const callbacks = new Callbacks(name, options.onError);
   const helpers = new Helpers(options, settings, openShard);
+  // `values` stores large inputs and results. `outcomes` and `state` mirror the actor's committed requests and shared entities.
   const values = new Values(home, nats === undefined);
   const outcomes = new Outcomes();
   const state = new SharedState();
   if (onChange !== undefined) state.subscribe({}, (entity) => void callbacks.call('onChange', () => onChange(entity)));
   const closing = new AbortController();
   setMaxListeners(0, closing.signal);
+  // The abort controllers of the running handlers.
   const running = new Map<string, AbortController>();
   const retired = Promise.withResolvers<void>();
-  // The host needs its callbacks before the shard exists.
+  // Resolves once the shard is fully built. The host's callbacks are created before that, so they wait for this promise.
   const opened = Promise.withResolvers<WorkContext>();
 
   const host = await openHost({
@@ -72,6 +74,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
       },
     },
     commands: () => shardCommands(opened.promise, callbacks),
+    /** `loaded` is true if `writes` are the stored records that the actor has just loaded, rather than a new commit. */
     onCommitted(writes, loaded) {
       outcomes.apply(writes, loaded);
       state.apply(writes, loaded);
@@ -86,6 +89,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     },
   });
 
+  // Decides whether the shard is active, halted or on standby, and tells the actor.
   let activation: Activation;
   try {
     activation = new Activation({
@@ -108,6 +112,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     throw error;
   }
   host.bus.join(host.address, room.group);
+  // Take part in the election of the shard that runs autoscaling.
   const resign = standForLeader(host, JSON.stringify([home, realm, nats]));
   const parts = { host, outcomes, state, values, activation, helpers, callbacks, closing, retired: retired.promise, resign };
   const shard: Shard = new OpenShard(name, parts);

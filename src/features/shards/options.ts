@@ -18,7 +18,7 @@ import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptio
 
 const LEASE_MS_MAX = 60_000; // a lease is also the time to live of a heartbeat
 
-/** A string that fits a message: no control characters, and at most `max` long. */
+/** Returns the rule for a string that can go into a message: 1 to `max` characters, without control characters. */
 function label(max: number): OptionRule {
   const test = (value: unknown): boolean =>
     typeof value === 'string' && value !== '' && value.length <= max && value.isWellFormed() && !/\p{Cc}/u.test(value);
@@ -77,6 +77,7 @@ export interface ShardSettings {
   readonly realm: string;
   /** The name of its host. */
   readonly hostName: string;
+  /** The options of the shard's actor. */
   readonly room: FleetActorOptions;
   readonly handlers: ReadonlyMap<string, WorkHandler>;
   /** The halt scopes that cover the shard besides `global`. Automatic halts use the first. */
@@ -93,7 +94,8 @@ export function resolveShardSettings(options: ShardOptions): ShardSettings {
       `shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`,
     );
   const handlers = collectHandlers(options);
-  // Helper names are reused, possibly on different machines with different keys, so the host name includes the origin.
+  // A helper is a shard that autoscaling starts for another shard, its `origin`. Helper names are reused, possibly on machines
+  // with different signing keys, so a helper's host name includes the end of the origin's address.
   const hostName = origin === undefined ? name : `${name}-${origin.slice(-12)}`;
   const grants = Object.entries(options.peers ?? {}).map(([peer, grant]) => [hostAddress(realm, peer), defined(grant)] as const);
   const room: FleetActorOptions = {
@@ -131,8 +133,8 @@ function collectHandlers({ name, work = {}, offers = [] }: ShardOptions): Readon
 }
 
 /**
- * Returns the access requirements by capability. One that matches no handler is rejected, because a typo would leave the
- * capability unguarded.
+ * Returns the access requirements by capability. A requirement that matches no handler is rejected, because a typo would leave
+ * the capability unguarded.
  */
 function collectRequirements(
   { name, offers = [], requires = {} }: ShardOptions,

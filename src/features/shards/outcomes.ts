@@ -26,6 +26,9 @@ export class Outcomes {
   readonly #ends = new Map<string, RequestEnd | null>();
   readonly #waiting = new Map<string, Set<(end: RequestEnd) => void>>();
 
+  /**
+   * Applies the actor's committed writes. If `loaded` is true, they are all of its stored records and replace what is known here.
+   */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#ends.clear();
     for (const { room, table, key, value } of writes) {
@@ -64,7 +67,7 @@ export class Outcomes {
     });
   }
 
-  /** Ends every wait, present and future, for a request that is still open. */
+  /** Marks every open request as failed with the code `closed`, so that present and future `waitForEnd` calls return. */
   close(detail: string): void {
     for (const [id, end] of this.#ends) if (end === null) this.#set(id, { status: 'failed', code: 'closed', detail });
   }

@@ -55,6 +55,11 @@ const KEY_CHARS_MAX = 1024; // the limit for an envelope's idempotency key
 const REASON_CHARS_MAX = 200;
 const SHARED_DEPTH_MAX = 48; // leaves room for the message and the record around a value
 
+/**
+ * The components that `openShard` builds. `outcomes` and `state` mirror the actor's committed requests and shared entities, and
+ * `values` stores large inputs and results. `activation` decides whether the shard may act, and `helpers` are the shards that
+ * autoscaling started for this one.
+ */
 export interface ShardParts {
   readonly host: OpenHost;
   readonly outcomes: Outcomes;
@@ -66,7 +71,7 @@ export interface ShardParts {
   readonly closing: AbortController;
   /** Resolves when the actor has retired. */
   readonly retired: Promise<void>;
-  /** Gives up the leader lease. */
+  /** Withdraws from the election of the shard that runs autoscaling. */
   readonly resign: () => Promise<void>;
 }
 
@@ -97,6 +102,7 @@ export class OpenShard implements Shard {
     void parts.retired.then(() => this.#drainAndClose());
   }
 
+  /** Removes the remains of deleted records from the host's files, as the last step of an erasure. */
   async scrub(): Promise<void> {
     await (await this.#parts.host.erasable!()).scrub();
   }
@@ -121,6 +127,7 @@ export class OpenShard implements Shard {
     if (signal?.aborted === true) throw cancelled();
     if (this.#isClosing) return { ok: false, code: 'closed', detail: `${this.name} is closed: reopen it, or use another shard` };
 
+    // Submit the request, wait for its outcome, and validate the result against the contract, if there is one.
     const { values, outcomes } = this.#parts;
     const stored = await values.store(json, label, withinMs);
     const answer = await this.#ask({ need_type: capability, input: stored, urgency, within_ms: withinMs, ...optional }, key);
@@ -128,7 +135,7 @@ export class OpenShard implements Shard {
     if (id === undefined) return { ok: false, code: answer.code ?? 'closed', detail: answer.refused! };
     const end = await outcomes.waitForEnd(id, signal);
     if (end === null) {
-      // Another caller with the same key may still want the result.
+      // The caller aborted. Cancel the request, unless another caller with the same idempotency key still waits for it.
       if (!outcomes.isAwaited(id)) await this.#sendToActor(fleet.CancelIntent, { request_id: id }).catch(ignoreClosed);
       throw cancelled();
     }
@@ -249,9 +256,10 @@ export class OpenShard implements Shard {
   }
 
   /**
-   * Submits a request. The host replays its first answer for a known idempotency key. If that answer was a rejection, or its
-   * request was halted or cancelled, this retries with a key derived from it. Every caller follows the same chain of keys, so
-   * they still share one request.
+   * Submits a request to the actor. For an idempotency key that it already knows, the host repeats its first answer. If that
+   * answer was a refusal, or its request was halted or cancelled, the request must run again, so this retries with the key
+   * `after <id of the earlier message or request>`. Every caller derives the same keys, so callers with the same original key
+   * still share one request.
    */
   async #ask(request: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
     const id = randomBytes(16).toString('hex') as Id;
@@ -266,6 +274,7 @@ export class OpenShard implements Shard {
       | AskAnswer
       | undefined;
     if (answer === undefined) return { refused: this.#pendingDetail };
+    // The answer is to this very message, so the key was new.
     if (answer.message === id) return answer;
     if (answer.id === undefined) return this.#ask(request, `after ${answer.message}`);
     if (this.#parts.outcomes.isReleased(answer.id)) return this.#ask(request, `after ${answer.id}`);
@@ -283,7 +292,7 @@ export class OpenShard implements Shard {
   }
 
   async #hasPendingMessages(): Promise<boolean> {
-    // The host has closed.
+    // The query fails if the host has closed, and then there is nothing to wait for.
     const outbox = await this.#parts.host.ask(own.HOST_ACTOR, { kind: 'outbox' }).catch(() => ({ peers: [] }));
     const { peers } = outbox as { readonly peers: readonly { readonly pending: number }[] };
     return !this.#isClosing && peers.some(({ pending }) => pending > 0);

@@ -8,7 +8,10 @@ import type { RecordWrite } from '../../core/ports/index.ts';
 import { HEALTH_NODE, type HealthNode, rollUpHealth } from './core/index.ts';
 import type { Entity, EntityFilter } from './types.ts';
 
-/** An entity's scope is one of its fields, so it replicates and converges like any other. */
+/**
+ * The field that stores an entity's scope, the labels by which entities are filtered. As a field, the scope replicates and
+ * converges like any other value.
+ */
 export const SCOPE_FIELD = 'skein:scope';
 
 export type Versions = fleet.EntityRecord['versions'];
@@ -30,9 +33,13 @@ export class SharedState {
   readonly #entities = new Map<string, Entity>();
   readonly #versions = new Map<string, Versions>();
   readonly #subscriptions = new Set<Subscription>();
-  /** By entity: the checks of the callers that wait for updates to it. */
+  /** For each entity id, the callbacks of pending `waitForVersions` calls, which run after every update. */
   readonly #awaiting = new Map<string, Set<() => void>>();
 
+  /**
+   * Applies the actor's committed writes. If `loaded` is true, they are stored records that it has just loaded, and subscribers
+   * are not notified.
+   */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     for (const { room, table, key, value } of writes) {
       if (room !== fleet.FLEET_ACTOR || table !== fleet.ENTITY_TABLE || value === null) continue;
@@ -97,6 +104,7 @@ export class SharedState {
   }
 }
 
+/** Whether `known` has, for every shard in `other`, the same version or a later one. */
 export function covers(known: Versions, other: Versions): boolean {
   return Object.entries(other).every(([by, version]) => (known[by] ?? 0) >= version);
 }

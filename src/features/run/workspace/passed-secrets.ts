@@ -37,8 +37,9 @@ export class PassedSecrets {
   }
 
   /**
-   * Wraps the activities with masking. `hasSecretFiles` is true if the sandbox grants git-ignored files, which screening reports
-   * as secrets if a change adds one.
+   * Wraps a run's activities (`table`) so that secrets are masked in their results, and makes `work.take` reject a change that
+   * adds a secret. `hasSecretFiles` is true if agents are given git-ignored files of the user. Screening reports such a file as a
+   * secret if a change adds it, so the rejection is then needed even if no variable has a secret.
    */
   guard(table: WorkTable, hasSecretFiles = false): WorkTable {
     const guarded =
@@ -52,10 +53,10 @@ export class PassedSecrets {
     const { 'work.workspace': workspace, 'work.take': take } = table;
     return {
       ...(Object.fromEntries(all) as WorkTable),
-      // Do not mask this result, because it is a path that later activities open.
+      // Mask the activity's I/O but not its result, because the result is a path that later activities open.
       'work.workspace': (payload, io) => (this.#masker === null ? workspace : masked(workspace, this.#masker))(payload, io),
       'work.agent': (payload, io) => {
-        this.#includeAgent(payload.agent); // a remote worker learns of an agent only here
+        this.#includeAgent(payload.agent); // a worker on another machine first learns the agent's variables here
         return guarded(table['work.agent'])(payload, io);
       },
       'work.take': guarded((payload, io) => {
@@ -69,6 +70,7 @@ export class PassedSecrets {
     this.#include([...agent.passEnv, ...settingNames(presetForAgent(agent), this.#env)]);
   }
 
+  /** Adds environment variables to watch, and rebuilds the masker from those of their values that are secrets. */
   #include(names: readonly string[]): void {
     if (names.every((name) => this.#names.has(name))) return;
     for (const name of names) this.#names.add(name);

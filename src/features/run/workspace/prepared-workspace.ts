@@ -13,7 +13,10 @@ import { removeAll } from '../../../runtime/embedded/paths.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
 const SETUP_MS_MAX = 10 * 60_000;
-/** Stored next to the workspace, where the agent cannot write. */
+/**
+ * The file with the environment variables that locate installed packages. It is next to the workspace, where the agent cannot
+ * write.
+ */
 const VARIABLES_FILE = 'dependency-variables.json';
 
 export function preparedWorkspace({
@@ -38,10 +41,12 @@ export function preparedWorkspace({
         isWorkspace: true,
       });
       if (Object.keys(env).length > 0) await writeFile(join(dirname(tree), VARIABLES_FILE), JSON.stringify(env));
+      // Copy the untracked files of the user's repository that `access` grants to agents.
       await copyGrantedFiles(repository, tree, access);
       if (setup === null) return;
       const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-setup-')));
-      // Setup is sandboxed, because it runs scripts that agents may have edited, next to links to shared packages.
+      // The user's `setup` command is sandboxed, because it runs scripts that agents may have edited, and the workspace has links
+      // to packages that other workspaces share.
       const done = await exec(['sh', '-c', setup], {
         cwd: tree,
         env: childEnv({ from: process.env, temp, port: await freePort(), passEnv, extra: env }),

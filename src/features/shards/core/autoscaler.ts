@@ -1,10 +1,11 @@
 /**
- * Autoscaling for a fleet of shards (long-lived worker processes). It is active on the shard that holds the leader lease. It uses
- * only broadcasts that every shard receives, so any other shard can take over at any time. It starts nothing itself, but sends
- * orders that carry the lease's fencing token:
+ * Autoscaling for a fleet of shards (long-lived worker processes). It adds "helpers": extra shards that take over capabilities of
+ * an existing shard, their `origin`. Every shard has an autoscaler, but only the one on the leader, which holds the leader lease,
+ * acts. Its inputs are broadcasts that every shard receives, such as each peer's last heartbeat (`view`), so any shard can take
+ * over at any time. It starts nothing itself, but sends orders that carry the lease's fencing token:
  *
- *   a shard is overloaded for two seconds                  ──▶ it starts a replica for its busiest capability
- *   a request is critical and all capable shards are busy  ──▶ one of them starts an emergency ("swat") helper
+ *   a shard is overloaded for two seconds                  ──▶ it starts a `replica` helper for its busiest capability
+ *   a request is critical and all capable shards are busy  ──▶ one of them starts an emergency (`swat`) helper
  *   a helper has been idle for long                        ──▶ it retires
  *
  * To avoid flapping, it acts only on lasting conditions, scales up at overload but down only at idleness, cools down after each
@@ -35,7 +36,7 @@ export class Autoscaler {
   readonly #rules: GrowthRules;
   #token = 0;
   #leads = false;
-  /** By shard: since when it has been overloaded (`#full`) or idle (`#idle`). */
+  /** When each shard became overloaded (this map) or idle (the next one), by address. */
   readonly #full = new Map<string, Millis>();
   readonly #idle = new Map<string, Millis>();
   /** The helpers requested during the cooldown, by name. They may not have started yet. */
@@ -49,7 +50,10 @@ export class Autoscaler {
     this.#rules = rules;
   }
 
-  /** Updates the leadership state. A message about an older lease is ignored. */
+  /**
+   * Records that this shard gained or lost the leader lease with the fencing token `token`. A message about an older lease is
+   * ignored.
+   */
   lead({ token, leads }: fleet.Led): void {
     if (token < this.#token || (token === this.#token && leads)) return;
     this.#token = token;
@@ -57,16 +61,17 @@ export class Autoscaler {
     for (const each of [this.#full, this.#idle, this.#requested, this.#critical]) each.clear();
   }
 
-  /** Observes a broadcast request for offers, and remembers it if it is critical. */
+  /** Observes a shard's broadcast that it needs a capability (`need_type`), and remembers the request if it is critical. */
   observeNeed({ need_type, urgency }: fleet.Needed, now: Millis): void {
     if (this.#leads && urgency === 'critical') this.#critical.set(need_type, now);
   }
 
-  /** Whether a critical request awaits a decision, which no heartbeat would trigger. */
+  /** Whether a critical request awaits a decision. The caller must then keep calling `beat` at the full rate. */
   get isPending(): boolean {
     return this.#critical.size > 0;
   }
 
+  /** Called on every heartbeat timer. Applies the three rules in the header: critical requests, then overload, then idleness. */
   beat(turn: Turn): void {
     if (!this.#leads) return;
     const { now } = turn;
@@ -78,7 +83,8 @@ export class Autoscaler {
     for (const [capability, at] of this.#critical) {
       const capable = all.filter(({ view }) => canDo(view, capability));
       const isBusy = capable.length > 0 && capable.every(({ view }) => view.load > 0 && view.kind !== 'swat');
-      // Keep it until the cooldown ends, because the request is not announced again.
+      // A helper was requested recently. Remember the critical request until the cooldown ends, because it is not broadcast
+      // again.
       if (isBusy && this.#awaitsHelp(leastLoaded(capable))) continue;
       if (isBusy)
         this.#start(
@@ -105,24 +111,27 @@ export class Autoscaler {
     for (const [address, since] of this.#idle) {
       if (now - since < idleMs) continue;
       const { view } = this.#roster.get(address)!;
-      // Keep a helper while its origin is overloaded, because it will get the next request.
+      // Keep a helper while its origin is overloaded, because the helper will get the next request.
       if ([...this.#full.keys()].some((full) => full === view.origin)) continue;
       this.#sendOrder(address, { reason: `${view.name} was idle for ${idleMs} ms` }, turn);
       this.#idle.set(address, now); // repeats the order after another idle period, in case it is lost
     }
   }
 
+  /** Whether a helper was requested during the cooldown for this peer or, if the peer is a helper, for its origin. */
   #awaitsHelp({ address, view }: Peer): boolean {
     return [...this.#requested.values()].some(({ origin }) => origin === (view.origin ?? address));
   }
 
+  /** Orders the start of a helper for `peer`, unless the cooldown or the limit on helpers forbids it. */
   #start(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
-    // A shard with a role must be the only one that does its work, so it gets no helper.
+    // A shard with a `role` holds an exclusive lease and must be the only one that does its work, so it gets no helper.
     if (peer.view.role !== undefined || this.#awaitsHelp(peer)) return;
     const { address, view } = peer;
     const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#requested.keys()]);
     const origin = view.origin ?? address; // an overloaded helper gets a sibling with the same origin
-    // The helper names are a fixed set with one shard each, so successive leaders cannot exceed the limit between them.
+    // Helpers are named from a fixed set, and only one shard can have each name. The limit therefore holds across changes of
+    // leader.
     const names = Array.from({ length: this.#rules.helpersMax }, (_, n) => `helper-${n + 1}`);
     const name = names.find((each) => !taken.has(each));
     if (name === undefined) return turn.out.measure('skein_fleet_ungrown_total', 1);

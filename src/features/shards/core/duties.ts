@@ -19,15 +19,17 @@ import type { Turn } from './turn.ts';
 const CRASHES_MAX = 3; // a request that was running at every crash may be their cause
 const DETAIL_CHARS_MAX = 4000;
 
+/** An accepted request. `from` is the requester's address, and `until` is the deadline. */
 interface Duty {
   readonly from: string;
   readonly fence: number;
   readonly capability: string;
   readonly urgency: fleet.Urgency;
+  /** The id of what the request works on, if any. Handlers for the same entity run one at a time. */
   readonly entity: string | null;
   readonly input: string;
   readonly until: Millis;
-  /** The number of starts so far, used as the activity's fencing token. */
+  /** The number of times that the handler was started. It is the activity's fencing token, which is separate from `fence`. */
   readonly runs: number;
   readonly crashes: number;
   readonly running: boolean;
@@ -40,6 +42,7 @@ interface Duty {
 }
 
 export interface DutiesOptions {
+  /** This shard's address. */
   readonly me: string;
   /** The capabilities that this shard offers, without those that it has delegated to another shard. */
   readonly capabilities: () => readonly string[];
@@ -49,14 +52,14 @@ export interface DutiesOptions {
   readonly mode: () => fleet.Mode | null;
   readonly access: AccessRules | null;
   /**
-   * If this shard is an autoscaling helper, the shard that started it. Requests from that shard, like its own, need no
-   * permission.
+   * If this shard is a helper that autoscaling added, the address of the shard that started it. Requests from that shard, and
+   * this shard's own requests, bypass the access rules.
    */
   readonly origin: string | undefined;
   readonly nameOf: (address: string) => string;
 }
 
-/** Counted since the shard was opened. */
+/** Statistics of a shard's handlers since the shard was opened. */
 export interface WorkTotals {
   /** Handler runs that returned a result. */
   readonly completed: number;
@@ -86,6 +89,7 @@ export class Duties {
     for (const { key, value } of records) this.#held.set(key, value as unknown as Duty);
   }
 
+  /** The requests that this shard has accepted. Its heartbeat lists them, which renews their leases at the requesters. */
   get holds(): fleet.ShardView['holds'] {
     return [...this.#held].map(([id, { fence }]) => ({ id, fence }));
   }
@@ -111,10 +115,12 @@ export class Duties {
     };
   }
 
+  /** Returns this shard's bid for a request, which is its load in thousandths, or null if it cannot take the request. */
   offer(capability: string): number | null {
     return this.#options.mode() === 'active' && this.#refusal(capability) === null ? this.loadPermille : null;
   }
 
+  /** Accepts and queues a request from the shard at `from`, or answers that it is refused. */
   request(data: fleet.Requested, from: string, turn: Turn): void {
     const {
       request_id: id,
@@ -149,6 +155,10 @@ export class Duties {
     turn.out.cancel(activityKey(id));
   }
 
+  /**
+   * Handles the end of a handler's activity. Here `fence` is the activity's token (`Duty.runs`). The status `unknown` means that
+   * the host crashed while the handler ran.
+   */
   outcome(id: string, fence: number, outcome: Outcome, turn: Turn): void {
     const duty = this.#held.get(id);
     if (duty === undefined || duty.runs !== fence) return;
@@ -161,8 +171,8 @@ export class Duties {
   }
 
   /**
-   * Starts queued requests, most urgent first, while there are free slots. A shard that is paused or retiring returns them
-   * instead.
+   * Starts queued requests, most urgent first, while there are free slots. A shard that is retiring or paused (halted or on
+   * standby) hands them back to their requesters instead.
    */
   startNext(turn: Turn): void {
     const mode = this.#options.mode();
@@ -196,8 +206,8 @@ export class Duties {
   }
 
   /**
-   * If overloaded, returns some queued requests for which other shards have capacity. It picks the newest, which would wait
-   * longest.
+   * If this shard is overloaded, hands back some queued requests for which other shards have capacity. It picks the newest, which
+   * would wait longest.
    */
   shedLoad(hasCapacity: (capability: string) => boolean, turn: Turn): void {
     if (this.loadPermille <= 1000) return;
@@ -205,13 +215,13 @@ export class Duties {
     for (const [id, duty] of waiting.slice(-this.#options.atOnce)) this.#handBack(id, duty, turn);
   }
 
-  /** Stops accepting requests, and returns those that have not started. */
+  /** Stops accepting requests, and hands back those that have not started. */
   retire(turn: Turn): void {
     this.#isRetiring = true;
     this.startNext(turn);
   }
 
-  /** Cancels and returns all remaining requests, when the time for retiring has run out. */
+  /** Cancels and hands back all remaining requests. Called when the time for retiring has run out. */
   handBackAll(turn: Turn): void {
     for (const [id, duty] of this.#held) {
       turn.out.cancel(activityKey(id));
@@ -223,7 +233,11 @@ export class Duties {
     return this.#held.size;
   }
 
-  /** Returns why the request is denied, or null. The decision on a guarded capability goes to the ledger either way. */
+  /**
+   * Returns why the request is denied, or null. `data.via` lists earlier requesters that handed the request over, and each of
+   * them needs access too. If the capability has an access requirement, the decision goes to the ledger whether it allows or
+   * denies.
+   */
   #checkAccess(data: fleet.Requested, capability: string, from: string, { out }: Turn): string | null {
     const { me, origin, access, nameOf } = this.#options;
     const required = access?.requirements.get(capability);
@@ -294,13 +308,17 @@ export function traceFields({ correlation, caller }: Trace): Trace {
   return { ...(correlation === undefined ? {} : { correlation }), ...(caller === undefined ? {} : { caller }) };
 }
 
-/** Whether a halt or the loss of the shard's role stopped the handler. That is not a failure of the request. */
+/**
+ * Whether the handler was stopped by a halt, or because the shard lost its role (the exclusive lease that made it active). That
+ * is not a failure of the request.
+ */
 function isInterruption(outcome: Outcome): boolean {
   return outcome.status === 'cancelled' || (outcome.status === 'refused' && outcome.refusal.reason === 'halted');
 }
 
 type OutcomeFields = Pick<fleet.WorkOutcome, 'status' | 'result' | 'detail' | 'final'>;
 
+/** Converts an activity's outcome to the answer for the requester. `final` tells the requester not to try another shard. */
 function toOutcomeFields(outcome: Outcome): OutcomeFields {
   if (outcome.status === 'done') return { status: 'done', result: outcome.value as string };
   if (outcome.status === 'refused') {

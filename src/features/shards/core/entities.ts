@@ -1,11 +1,12 @@
 /**
  * The state that shards (long-lived worker processes) share: entities with named fields, replicated to every shard and stored
- * durably. Each field is a multi-value register. An update carries its author's version number and the versions that the author
- * had seen, so it replaces exactly the values that the author knew. Concurrent updates are both kept, as a visible conflict,
- * until a shard that has seen both writes again. No clocks are used.
+ * durably. Each field is a multi-value register. An update, called a "delta", carries its author's version number and the
+ * versions that the author had seen (`seen`), so it replaces exactly the values that the author knew. Concurrent updates are both
+ * kept, as a visible conflict, until a shard that has seen both writes again. No clocks are used. For example, shards a and b
+ * each write a status field:
  *
- *   a: degraded (v1) ──seen by b──▶ b: normal (v1, saw a's v1)      one value
- *   a: degraded (v1)      b: normal (v1, saw nothing)               two values: the same conflict on every shard
+ *   a writes "degraded"; b receives that, then writes "normal"      one value: "normal"
+ *   a writes "degraded"; b writes "normal" before receiving it      two values: the same conflict on every shard
  *
  * In a stored field, `said` lists the current values with their author (`by`), and `past` is the version vector of all updates
  * that the field has received or knows to be superseded. An entity's `versions` has the latest version received from each shard.
@@ -17,7 +18,7 @@ import { canonicalJson, type Json, setField, sha256Hex } from '../../../core/ker
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import type { Turn } from './turn.ts';
 
-const ENTITIES_MAX = 1024; // per fleet; model the parts of an entity as fields
+const ENTITIES_MAX = 1024; // for one group of shards; to stay below it, store related items as fields of one entity
 const FIELDS_MAX = 64;
 export const ENTITY_CHARS_MAX = 131_072; // half of the record size limit; version vectors take up most of it
 
@@ -35,20 +36,27 @@ export class Entities {
     for (const { key, value } of records) this.#setRecord(key, value as unknown as fleet.EntityRecord);
   }
 
-  /** Returns the checksum of the current values written by `shard`. Replicas that differ collide with a chance of 1 in 2^32. */
+  /**
+   * Returns the checksum of the current values written by `shard`. Two replicas with different values have the same checksum with
+   * a chance of 1 in 2^32.
+   */
   digest(shard: string): number {
     return this.#digests.get(shard) ?? 0;
   }
 
-  /** Applies a local change, and returns the deltas to broadcast. Returns an error message if a size limit would be exceeded. */
+  /**
+   * Applies a local change, and returns the deltas to broadcast. Without `changes`, the entity is deleted by setting every field
+   * to null. Returns an error message if a size limit would be exceeded.
+   */
   share({ entity_id: id, entity_type, changes }: fleet.Shared, turn: Turn): readonly fleet.Delta[] | string {
     const known = this.#records.get(id);
     const { fields = {}, versions = {} } = known ?? {};
     const { [this.#me]: last = 0, ...others } = versions;
     const operation = changes === undefined ? 'delete' : known === undefined ? 'create' : 'update';
     const all = changes ?? Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
-    // A field may know of versions only indirectly, through another shard's delta. Claiming to have seen them for other fields
-    // would overwrite values that have not arrived yet, so such a field gets a delta of its own.
+    // A field's version vector can be ahead of the entity's, because a delta also reports versions that only its author has
+    // received. Each such field gets a delta of its own. If it shared one, that delta's `seen` would claim those versions for the
+    // other fields too, and would overwrite values that have not arrived here yet.
     const separateFields = Object.keys(all).filter((name) =>
       Object.entries(fieldVersions(fields, name)).some(([by, v]) => v > (versions[by] ?? 0)),
     );

@@ -2,15 +2,20 @@
  * The actor of one shard: a long-lived process that offers capabilities to a group of peers (its "fleet") and requests work from
  * them. There is no central node; every shard runs this same actor. It owns the shard's lifecycle and heartbeats, and routes
  * other input to its parts:
- *   `Needs`      this shard's own requests
- *   `Duties`     the requests that it performs
- *   `Roster`     the known peers
- *   `Entities`   the replicated shared state
- *   `Autoscaler`   autoscaling, while this shard is the leader
+ *   `Needs`        this shard's own requests
+ *   `Duties`       the requests that it performs
+ *   `Roster`       the known peers, each with its last heartbeat (`view`)
+ *   `Entities`     the replicated shared state, whose updates are called "deltas"
+ *   `Autoscaler`   starts and retires extra shards ("helpers"), while this shard is the elected leader
+ *
+ * The shard's status is its place in the lifecycle:
  *
  *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all work handed back──▶ ended
  *
- * After every load it sends nothing until its program has set the mode: active, halted or standby.
+ * Its mode is separate, and is set by the program that opened the shard: active, halted, or standby while another shard holds
+ * its `role`. After the actor has loaded its records, it sends nothing until the mode is set.
+ *
+ * The `beat` timer drives all periodic work. It fires every `beatMs` (the "full rate"), and less often while the shard is idle.
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -27,9 +32,10 @@ import { requestChecksum } from './request-checksum.ts';
 import { canDo, Roster } from './roster.ts';
 import { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';
 
-const TRACKED_DELTAS_MAX = 32; // revocable deltas per peer; older undelivered ones become dead letters
+const TRACKED_DELTAS_MAX = 32; // how many deltas per peer can still be revoked; older undelivered ones become dead letters
 const OVERLOADED_ABOVE = 1000; // load in thousandths; above it, requests queue
-const SPARE_BELOW = 500; // low enough to take work from several shards at once
+const SPARE_BELOW = 500; // a peer at or below this load has spare capacity; low enough to take work from several shards at once
+/** The timeout for starting a helper. */
 const START_MS = 60_000;
 
 /** Message types that are accepted only from the shard's own program or an operator, never from a peer. */
@@ -46,11 +52,14 @@ export interface FleetActorOptions {
   readonly capabilities: readonly string[];
   /** The broadcast address of all shards in the fleet. */
   readonly group: string;
+  /** The maximum number of concurrent handlers. */
   readonly atOnce?: number;
   readonly timing?: Partial<FleetTiming>;
   /** If this is an autoscaling helper, the address of the shard that it helps. */
   readonly origin?: string;
+  /** The autoscaling thresholds. */
   readonly growth?: Partial<GrowthRules>;
+  /** Of the shards with the same role, only one is active at a time. */
   readonly role?: string;
   readonly access?: AccessRules;
 }
@@ -97,14 +106,14 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   readonly #duties: Duties;
   readonly #entities: Entities;
   readonly #metaLoop: Autoscaler;
-  /** By shard: since when the checksum in its heartbeat has differed from the local copy of its shared-state updates. */
+  /** For each peer whose deltas are missing here, when that was noticed or last reported to the peer. See `#checkStateDigest`. */
   readonly #staleSince = new Map<string, Millis>();
   /**
-   * By shard: the idempotency keys of the last deltas sent to it. They are revoked if it is lost, because a shard that returns
-   * gets the state again.
+   * For each peer, the idempotency keys of the last deltas sent to it. If the peer disappears, these messages are revoked
+   * (removed from the outbox), because a peer that returns gets the whole state again.
    */
   readonly #sentDeltas = new Map<string, readonly string[]>();
-  /** The fencing token of the autoscaling leader, so that orders from a former leader are rejected. */
+  /** Remembers the highest fencing token of an autoscaling leader, so that orders from a former leader are rejected. */
   readonly #leaders = new Fence();
   /** The names of the helper shards that this one is starting. */
   readonly #starting = new Set<string>();
@@ -112,7 +121,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   #mode: fleet.Mode | null = null;
   /** True while the `beat` timer is set for the next idle heartbeat, which is later than `beatMs`. */
   #isIdleRate = false;
+  /** When the actor was loaded. Heartbeats carry it, so that peers notice a restart. */
   #since: Millis = 0;
+  /** The deadline for running handlers to finish, or null unless the shard is retiring. */
   #retiresAt: Millis | null = null;
   #ended = false;
 
@@ -149,7 +160,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
       all.filter(({ table }) => table === fleet.NEED_TABLE),
       { now, out },
     );
-    for (const { table, key } of all) if (table === fleet.ENDED_TABLE) out.put(table, key, null); // a retired shard was reopened
+    // Clears the mark that the shard had retired, since it was reopened.
+    for (const { table, key } of all) if (table === fleet.ENDED_TABLE) out.put(table, key, null);
     out.put(fleet.SHARD_TABLE, 'self', this.#description(this.#options.capabilities));
   }
 
@@ -184,7 +196,10 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     return this.#mode === 'active' ? null : this.#mode;
   }
 
-  /** Whether anything must be checked every `beatMs`. */
+  /**
+   * Whether anything must be checked every `beatMs`: missing deltas, an awaited reply from a peer, a pending autoscaling
+   * decision, or a shard that beats at the full rate. A heartbeat's `quiet_ms` is the extra delay until its sender's next one.
+   */
   get #needsFullRate(): boolean {
     if (this.#staleSince.size > 0 || this.#roster.expected.length > 0 || this.#metaLoop.isPending) return true;
     return this.#roster.some(({ quiet_ms = 0 }) => quiet_ms === 0);
@@ -197,7 +212,10 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     return this.#duties.loadPermille > OVERLOADED_ABOVE ? 'overloaded' : 'active';
   }
 
-  /** Returns the capabilities to offer, without those that have been split off to an active helper. */
+  /**
+   * Returns the capabilities to offer. If an active `replica` helper of this shard has only some of them, those are left to the
+   * helper.
+   */
   #capabilities(): readonly string[] {
     const { me, capabilities } = this.#options;
     const helpers = this.#roster
@@ -209,6 +227,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     return capabilities.filter((each) => !delegated.has(each));
   }
 
+  /** Dispatches a message by type. A `source` that starts with `host:` is a shard's host, and any other is an operator. */
   #message({ id, type, data, source }: Envelope, turn: Turn): void {
     const from = source.endsWith(`/${fleet.FLEET_ACTOR}`) ? source.slice(0, -fleet.FLEET_ACTOR.length - 1) : source;
     const own = from === this.#options.me;
@@ -233,6 +252,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         return this.#endWhenDone(turn);
       case fleet.HandoffIntent.type: {
         const handed = data as fleet.Handed;
+        // Either a worker hands back one of this shard's requests, or a retiring shard hands over a request of its own.
         if (!this.#needs.returned(handed.task_id, handed.fence, from, turn)) this.#needs.adopt(handed, from, turn);
         return;
       }
@@ -249,6 +269,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         return this.#setMode((data as fleet.ModeSet).mode, turn);
       case fleet.CancelIntent.type: {
         const { request_id, fence } = data as fleet.Cancelled;
+        // With a fencing token, a requester cancels work on this shard. Without one, the program or an operator cancels one of
+        // this shard's own requests.
         if (fence !== undefined) return this.#duties.cancel(request_id, fence, from, turn);
         return own || !source.startsWith('host:') ? this.#needs.cancel(request_id, turn) : undefined;
       }
@@ -274,6 +296,11 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     this.#needs.wake(turn);
   }
 
+  /**
+   * Records a peer's heartbeat, and renews the leases of the requests that the peer is working on (`holds`). It resends this
+   * shard's deltas if the peer has `missed` some, and replies with a heartbeat if the peer is new, has restarted or sent a
+   * `ping`.
+   */
   #onHeartbeat(from: string, view: fleet.ShardView, turn: Turn): void {
     const before = this.#roster.get(from)?.view;
     if (!this.#roster.recordHeartbeat(from, view, turn.now)) return turn.out.measure('skein_fleet_unheard_shards_total', 1);
@@ -286,8 +313,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Compares the checksum in a peer's heartbeat (`words`) with the local copy of its updates. Asks the peer to resend them if
-   * none is known here, or if the mismatch lasts for a lease period.
+   * Detects missing deltas. A peer's heartbeat has the checksum (`words`) of the shared values that the peer wrote, and this
+   * compares it with the checksum of the local copy. Asks the peer to resend its deltas if none has arrived here, or if the
+   * mismatch lasts for a lease period.
    */
   #checkStateDigest(from: string, { words, status }: fleet.ShardView, turn: Turn): void {
     if (words === this.#entities.digest(from) || status === 'ended') return void this.#staleSince.delete(from);
@@ -368,13 +396,17 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   #isHeartbeatDue(now: Millis): boolean {
     const { me, origin } = this.#options;
     const isBusy = this.#duties.size > 0 || this.#retiresAt !== null;
-    // Keep the full heartbeat rate for a helper, whose idle time the leader measures, and when a peer runs the first release,
-    // which treats any silence as a failure.
+    // Keep the full heartbeat rate in two cases. A helper needs it because the leader measures its idle time. A peer without
+    // `quiet_ms` needs it because that peer runs Skein's first release, which treats any silence as a failure.
     const isWatched = origin !== undefined || this.#roster.some(({ quiet_ms }) => quiet_ms === undefined);
     const state = `${this.#mode} ${isBusy} ${this.#entities.digest(me)} ${this.#capabilities().join()}`;
     return this.#pace.take(state, isBusy || isWatched ? 0 : this.#roster.size, now);
   }
 
+  /**
+   * Does the periodic work: starts or hands back queued requests, broadcasts the heartbeat if it is due, drops silent peers and
+   * reassigns their requests, runs the autoscaler, and sets the next `beat` timer.
+   */
   #beat(turn: Turn): void {
     const { me, group } = this.#options;
     const { now, out } = turn;
@@ -397,12 +429,13 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
       this.#needs.lost(new Set(gone.map(({ address }) => address)), turn);
     }
     for (const { address } of gone) {
+      // Only a message can revoke another, so each revocation is attached to a heartbeat that this shard sends to itself.
       for (const revokes of this.#sentDeltas.get(address) ?? []) out.send({ ...beat, audience: me, revokes });
       this.#sentDeltas.delete(address);
       this.#staleSince.delete(address);
     }
-    // Require fresh heartbeats from shards whose updates are missing here, and from those that could take over this shard's
-    // requests.
+    // Require a fresh heartbeat from the peers whose deltas are missing here. A retiring shard with open requests requires one
+    // from every peer, because it must pick a live one to take them over.
     const seeksSuccessor = this.#retiresAt !== null && this.#needs.size > 0;
     for (const address of seeksSuccessor ? this.#roster.all().map((peer) => peer.address) : this.#staleSince.keys())
       this.#roster.expect(address, now);
@@ -422,7 +455,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Ends a retiring shard once it has no work and no open requests. When the drain time is over, it hands them to other shards.
+   * Ends a retiring shard once it has no work and no open requests. After `drainMs`, it hands unfinished work back to the
+   * requesters. After another `drainMs`, it hands its own open requests to the active peer that it heard from last.
    */
   #endWhenDone(turn: Turn): void {
     if (this.#retiresAt === null || this.#ended) return;

@@ -20,7 +20,7 @@ export class HeartbeatPace {
     this.#beatMs = beatMs;
   }
 
-  /** The delay beyond `beatMs` that the last broadcast announced. */
+  /** How much longer than `beatMs` the shard may stay silent, as announced in its last heartbeat. */
   get quietMs(): Millis {
     return this.#quietMs;
   }
@@ -30,8 +30,8 @@ export class HeartbeatPace {
   }
 
   /**
-   * Returns whether to broadcast now, and records the broadcast if so. A change in `state` is announced at once. `idleAmong` is
-   * the fleet's size if this shard is idle, otherwise 0.
+   * Returns whether to broadcast now, and records the broadcast if so. `state` is a summary of the heartbeat's content, and a
+   * change in it is announced at once. `idleAmong` is the number of shards in the fleet if this shard is idle, otherwise 0.
    */
   take(state: string, idleAmong: number, now: Millis): boolean {
     const stretched = Math.floor((this.#beatMs * idleAmong * idleAmong) / (FULL_RATE_SHARDS * FULL_RATE_SHARDS));

@@ -1,16 +1,18 @@
 /**
- * The requester side of a shard, a long-lived process that asks its peers to perform work. A "need" is one such request. This
- * class broadcasts a call for offers, assigns the request to one shard at a time under a lease, and accepts an outcome only with
- * the latest lease's fencing token (`fence`).
+ * The requester side of a shard, a long-lived process that asks its peers to perform work. A "need" is one such request, and its
+ * `need_type` is the capability that it needs. In each "round", this class broadcasts a call for offers and then assigns the
+ * request to one shard at a time, the "holder". Each assignment is a lease with a new fencing token (`fence`), and an outcome is
+ * accepted only with the latest token.
  *
  *   NEED ──▶ offers ──▶ REQUEST to the best shard under fence n ──▶ done
  *   rejected, failed or silent ──▶ the next best shard, under fence n + 1
  *   no shard left ──▶ backoff, then a new round of offers ──▶ failed, once the rounds or the time run out
  *
- * While this shard is halted or every capable shard is paused, a request is parked: it uses up no rounds, but its deadline runs.
+ * While this shard is halted, or every capable shard is paused (halted or on standby), a request is "parked": it uses up no
+ * rounds, but its deadline still applies.
  *
- * Each request is stored with its fence and holder, as are the last thousand outcomes. Offers and lease expiry times are not. A
- * restart renews the lease, so it never shortens it.
+ * Each request is stored with its fence and holder, as are the last thousand outcomes. Offers and the expiry times of leases are
+ * not stored. After a restart every lease starts anew, so a restart never shortens a lease.
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
@@ -24,12 +26,17 @@ const OPEN_MAX = 1024; // each open request may cost a message to every shard
 const ENDED_MAX = 1000; // outcomes kept, so that a repeated idempotency key gets the same answer
 const TRIED_MAX = 16; // failed attempts kept for the final error message
 const DETAIL_CHARS_MAX = 500;
-// Gives a fleet that lost all capable shards about half a minute to recover.
+// The backoff between rounds. It gives a group that lost all capable shards about half a minute to recover.
 const ROUNDS = { baseMs: 500, capMs: 15_000, triesMax: 8 } as const;
-const FIRST_LEASES = 3; // the first lease is this many times longer, because the request may still be in transit
+// A lease lasts this many times `leaseMs` until its first renewal, because the request may still be in transit.
+const FIRST_LEASES = 3;
 /** The message priority of a call for offers, by urgency. */
 const PRIORITY_BY_URGENCY: Record<fleet.Urgency, 0 | 1 | 2> = { critical: 0, high: 0, medium: 1, low: 2 };
 
+/**
+ * The stored form of a request. `asked` is the request as the program made it, `at` is when it began, and `until` is its
+ * deadline.
+ */
 export interface NeedRecord {
   readonly asked: fleet.Asked;
   readonly at: Millis;
@@ -38,7 +45,9 @@ export interface NeedRecord {
   readonly rounds: number;
   readonly fence: number;
   readonly holder: string | null;
+  /** The latest failed assignments, for the error message. */
   readonly tried: readonly { readonly shard: string; readonly why: string }[];
+  /** The outcome, or null while the request is open. */
   readonly end: fleet.NeedEnd | null;
 }
 
@@ -54,10 +63,12 @@ interface OpenNeed {
 }
 
 export interface NeedsOptions {
+  /** This shard's address. */
   readonly me: string;
   /** The broadcast address of all shards in the fleet. */
   readonly group: string;
   readonly timing: FleetTiming;
+  /** The known shards, each with its last heartbeat (`view`) and its reputation. */
   readonly roster: Roster;
   /** This shard's own offer for a capability: its load in thousandths, or null if it makes none. */
   readonly ownOffer: (capability: string) => number | null;
@@ -98,6 +109,7 @@ export class Needs {
     return this.#open.size;
   }
 
+  /** Opens a new request and returns its id, or refuses it if too many are open. */
   ask(request: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
     if (this.#open.size >= OPEN_MAX)
       return {
@@ -114,10 +126,14 @@ export class Needs {
     return { id };
   }
 
-  /** Takes over an open request of a retiring shard. Its fencing tokens continue above the last one that shard issued. */
+  /**
+   * Takes over an open request of the retiring shard `from`, which is added to `via`, the list of earlier requesters. The
+   * request's fencing tokens continue above the last one that the retiring shard issued.
+   */
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
     if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
-    this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, before a restart
+    // This shard may have had the same request before, and handed it over when it retired.
+    this.#ended = this.#ended.filter((each) => each !== id);
     const tried = [{ shard: this.#options.roster.shardName(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
     const request = { ...task, via: [...new Set([...(task.via ?? []), from])] };
@@ -178,6 +194,10 @@ export class Needs {
         this.#reassign(id, open, `sent no heartbeat for ${this.#options.timing.leaseMs} ms`, turn);
   }
 
+  /**
+   * Handles a request's timer. For an assigned request, it checks the deadline and the lease. Otherwise either the backoff or the
+   * wait for offers is over.
+   */
   timer(id: string, turn: Turn): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
@@ -191,6 +211,10 @@ export class Needs {
     else this.#choose(id, open, turn);
   }
 
+  /**
+   * Handles a worker's answer. A `final` failure ends the request, and a `final` refusal means that the worker denied access.
+   * After any refusal or other failure, the next shard is tried.
+   */
   outcome({ request_id, fence, status, result = 'null', detail = '', final }: fleet.WorkOutcome, from: string, turn: Turn): void {
     const open = this.#open.get(request_id);
     if (open === undefined || open.record.fence !== fence || open.lease.holder !== from)
@@ -217,7 +241,8 @@ export class Needs {
 
   /** Hands all open requests to another shard, which becomes their requester. */
   handOver(to: string, sender: string, turn: Turn): void {
-    // A shard of the first release would drop a task with fields that it does not know.
+    // A shard whose heartbeat lacks `quiet_ms` runs Skein's first release, and would drop a request with fields that it does not
+    // know.
     const isOld = this.#options.roster.get(to)?.view.quiet_ms === undefined;
     for (const [id, { record }] of this.#open) {
       const { correlation: _correlation, caller: _caller, via: _via, ...plain } = record.asked;
@@ -259,6 +284,10 @@ export class Needs {
     if (capable.length > 0 && capable.every(({ address }) => open.offers!.has(address))) this.#choose(id, open, turn);
   }
 
+  /**
+   * Starts a round: broadcasts the call for offers and adds this shard's own offer. The shard `except` is not chosen in this
+   * round.
+   */
   #callForOffers(id: string, open: OpenNeed, turn: Turn, except: string | null = null): void {
     const { group, timing, me, ownOffer, roster } = this.#options;
     const { now, out } = turn;
@@ -284,7 +313,7 @@ export class Needs {
     this.#chooseEarly(id, open, turn);
   }
 
-  /** Whether this shard may not assign work. */
+  /** Whether this shard may not assign work, because it is halted or its mode is not set yet. */
   get #isStopped(): boolean {
     const mode = this.#options.mode();
     return mode === null || mode === 'halted';
@@ -301,6 +330,7 @@ export class Needs {
     return candidates.length > 0 && candidates.every(({ paused }) => paused !== undefined);
   }
 
+  /** Parks a request until `wake` is called, or fails it if its deadline has passed. */
   #park(id: string, open: OpenNeed, turn: Turn): void {
     const { me, mode, roster } = this.#options;
     const { until, asked: request } = open.record;
@@ -318,6 +348,10 @@ export class Needs {
     this.#end(id, open, { status: 'failed', ...end }, turn);
   }
 
+  /**
+   * Assigns the request to the best remaining offer. If there is none, it parks the request, schedules the next round, or fails
+   * the request.
+   */
   #choose(id: string, open: OpenNeed, turn: Turn): void {
     if (this.#isStopped) return this.#park(id, open, turn);
     const best = turn.now < open.record.until ? this.#best(id, open, turn.now) : null;
@@ -331,7 +365,8 @@ export class Needs {
       { failures: rounds, now: turn.now, deadline: record.until, retryAfterMs: null },
       turn.ctx.random,
     );
-    // Do not fail as denied after only one round: a shard that has just opened may not know all its peers yet.
+    // Fail as `denied` if every known capable shard has denied access. Wait for a second round first, because a shard that has
+    // just opened may not know all its peers yet.
     if ((rounds > 1 || !retry.ok) && open.denied.size > 0 && this.#candidates(open).length === 0)
       return this.#end(id, open, { status: 'failed', code: 'denied', detail: formatAttempts(record) }, turn);
     if (!retry.ok) {
@@ -343,7 +378,10 @@ export class Needs {
     turn.out.timer(timerKey(id), retry.at);
   }
 
-  /** Picks the best offer: by scope, then by load and reputation, then by a deterministic tie-break that differs per request. */
+  /**
+   * Returns the address of the shard with the best offer. Shards are ranked by how well their labels match the request's `scope`,
+   * then by low load and high reputation (both in thousandths), then by a deterministic tie-break that differs per request.
+   */
   #best(id: string, { offers, spent, denied, record }: OpenNeed, now: Millis): string | null {
     const { roster } = this.#options;
     const { need_type, scope = {} } = record.asked;
@@ -389,8 +427,8 @@ export class Needs {
       subject: id,
       correlation: id as Id,
       idempotencyKey: `${id}/${fence}`,
-      // Revoke the previous assignment if it is still undelivered, so that it neither waits for a dead shard nor reaches one that
-      // returns.
+      // Revoke the message of the previous assignment if it is still undelivered. Otherwise it would stay in the outbox for a
+      // dead shard, or reach that shard when it returns.
       ...(record.fence === 0 ? {} : { revokes: `${id}/${record.fence}` }),
     });
     this.#put(id, open, { fence, holder: to }, turn);
@@ -409,7 +447,7 @@ export class Needs {
   }
 
   #end(id: string, open: OpenNeed, end: fleet.NeedEnd, turn: Turn): void {
-    // Without the input: together with the result it could exceed the size of a record.
+    // Store the ended request without its input, because input and result together could exceed the size limit of a record.
     this.#put(id, open, { end, holder: null, asked: { ...open.record.asked, input: '' } }, turn);
     this.#open.delete(id);
     this.#parked.delete(id);

@@ -15,11 +15,18 @@ const NAMES_MAX = 8 * SHARDS_MAX;
 export interface Peer {
   /** The peer's address: `host:<realm>/<host>`. */
   readonly address: string;
+  /**
+   * The peer's last heartbeat, which arrived at `heardAt`. Its `quiet_ms` is above 0 if the peer is idle and sends heartbeats
+   * less often.
+   */
   readonly view: fleet.ShardView;
   readonly heardAt: Millis;
 }
 
-/** Reputation starts at two thirds. Past results decay by a tenth each hour, so that a repaired shard gets work again. */
+/**
+ * The reputation model, in thousandths. Reputation starts at two thirds. Past results decay by a tenth each hour (`bucket`), so
+ * that a repaired shard gets work again.
+ */
 const RULES: Extract<memory.TrustRules, { model: 'reputation' }> = {
   model: 'reputation',
   initial: 666,
@@ -61,7 +68,7 @@ export class Roster {
     if (isQuiet && !this.#expected.has(address)) this.#expected.set(address, now);
   }
 
-  /** Records that a message came from this shard. */
+  /** Records that a message came from the shard at `address`, which fulfils an earlier `expect`. */
   confirm(address: string): void {
     this.#expected.delete(address);
   }
@@ -105,7 +112,10 @@ export class Roster {
     return this.#names.get(address) ?? address;
   }
 
-  /** Records whether a shard completed an assignment, for its reputation. */
+  /**
+   * Records whether a shard completed an assignment. `Reputation` was made for rating statements, so the assignment is stored as
+   * a `claim` by that shard, which `holds` if the work succeeded.
+   */
   recordOutcome(assignment: string, address: string, succeeded: boolean, now: Millis): void {
     this.#reputation.set(assignment, {
       rater: this.#me,
@@ -124,7 +134,9 @@ export class Roster {
 }
 
 /**
- * Sorts bids best first: by the first eight labels of `scope` in order, then by cost, then by a hash of the request and address.
+ * Sorts shards' bids for a request, best first. `scope` has the labels that the request prefers, such as a region. Bids are
+ * ranked by whether they match its first eight labels, in order, then by lower cost. A hash of the request id and the address
+ * breaks ties.
  */
 export function rankBids<B extends { readonly address: string; readonly scope: fleet.Scope; readonly cost: number }>(
   request: string,

@@ -10,14 +10,18 @@ import type { Exec } from '../../../../runtime/embedded/index.ts';
 import { externalLinkTargets } from './environment/link-node-modules.ts';
 import { realPath, within } from '../../../../runtime/embedded/paths.ts';
 
+/**
+ * The result of scanning a repository. The inherited `secrets` lists untracked `.env` files, private keys and `.skein`
+ * directories.
+ */
 export interface RepositorySurvey extends WorkingTreeSurvey {
-  /** Directories outside the repository that its installed packages link to. */
+  /** The directories outside the repository that symbolic links among its installed packages point to. */
   readonly outside: readonly string[];
 }
 
 /**
- * Wraps `exec` so that sandboxed programs can read `also` and what the user can read, except for secrets and Skein's
- * `stateDirectories`.
+ * Wraps `exec` so that a sandboxed program can read the repository, the user's home directory and tools, and the extra paths in
+ * `also`. Secrets and Skein's `stateDirectories` stay hidden.
  */
 export function withSandboxPaths(
   exec: Exec,
@@ -76,7 +80,10 @@ interface SandboxPathInputs {
 
 const real = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
 
-/** Returns the paths that the sandbox must expose and hide for one program. */
+/**
+ * Returns the paths that the sandbox must expose and hide for one program. Every known secret is hidden, unless the user or the
+ * caller has granted access to it.
+ */
 export function sandboxVisibility(
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
@@ -91,8 +98,9 @@ export function sandboxVisibility(
   const passed = Object.values(env).filter((value) => value.startsWith('/') && !value.includes(delimiter) && isSecret(value));
   const listed = [...(sandbox.readable ?? []), ...read, ...passed];
   const exactly = new Set([...roots, ...real([...listed, ...sandbox.writable])]);
-  // Granting a directory, or an agent's own state directory, includes its contents. Skein's keys are exposed only if named
-  // explicitly.
+  // A secret is granted if it is listed itself (`exactly`), or lies inside one of these directories: those that the user made
+  // readable, and writable ones such as an agent's own state directory. A writable directory that contains the repository or the
+  // home directory does not count. Skein's state directories are exposed only if they are listed themselves.
   const below = [...real(read), ...real(sandbox.writable).filter((path) => !roots.some((root) => within(root, path)))];
   const isGranted = (path: string): boolean =>
     exactly.has(path) || (!keys.includes(path) && below.some((directory) => within(path, directory)));

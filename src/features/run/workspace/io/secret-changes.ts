@@ -1,5 +1,6 @@
 /**
- * Rejects a change that adds a secret to a file's content, text or binary, or to a path. Skein keeps nothing from which the
+ * Rejects an agent's change if it adds a secret to a file's content, text or binary, or to a path. The secrets are the values of
+ * environment variables that a `Masker` knows; it can find them in data and replace them. Skein keeps nothing from which the
  * secret could be recovered: the change's ref is moved to an empty commit, and its patch is stored masked and without binary
  * data.
  */
@@ -23,7 +24,9 @@ const LFS_POINTER = 'version https://git-lfs.github.com/spec/';
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * Wraps the activity that collects a change. The caller must give the returned activity an `io` whose blob store masks secrets.
+ * Wraps `take`, the activity that commits a workspace's change. The patch stays in memory until the change has been scanned. A
+ * change with a secret is returned as an empty commit with `violations`, the reasons for its rejection. The caller must give the
+ * returned activity an `io` whose blob store masks secrets.
  */
 export function withSecretRejection(take: Take, masker: Masker): Take {
   return async (payload, io) => {
@@ -41,7 +44,8 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
       violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, inside, payload, taken.commit, masker))];
       isClean = violations.length === 0;
     } finally {
-      // Delete the ref also if the activity was cancelled before the scan. This deletes its reflog too.
+      // Delete the change's ref, and with it the reflog, unless the scan found nothing. That includes a cancellation before the
+      // scan.
       if (!isClean) await gitOk({ exec: direct }, ['update-ref', '-d', ref], inside);
     }
     if (taken === null) return null;
@@ -57,7 +61,7 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
     await keepRef(io, repository, ref, commit);
     // If screening flagged a whole file as secret, the masker does not know its contents, so the patch cannot be kept.
     const kept = secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
-    // Other findings are dropped, because they quote lines of the change.
+    // The screening findings (`review`) are dropped, because they quote lines of the change.
     return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(kept) };
   };
 }
@@ -89,8 +93,8 @@ interface Changed {
 }
 
 /**
- * A secret counts as added if the changed files contain it more often than before. A secret that is already in the base may stay
- * or move.
+ * Returns a violation for each secret that `commit` adds to a file. A secret counts as added if the changed files contain it more
+ * often than before. A secret that is already in the base commit may therefore stay or move.
  */
 async function addedSecrets(
   io: GitIo,
@@ -100,12 +104,17 @@ async function addedSecrets(
   masker: Masker,
 ): Promise<work.Violation[]> {
   const changed = await changedFiles(io, inside, base, commit);
+  // The paths whose workspace file has more secrets than their blob, which shows that a git filter applies to them.
   const filtered = new Set<string>();
-  /** Returns a filtered file's plaintext in the base. Skips Git LFS files, because their filter may download. */
+  /**
+   * Returns the plaintext of a filtered file in the base commit, by running git's smudge filter. Returns nothing for a Git LFS
+   * file, because that filter may start a download.
+   */
   const smudged = async (path: string, stored: Buffer): Promise<Buffer> => {
     if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) return Buffer.alloc(0);
     return (await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })).bytes;
   };
+  // Returns, for each changed file on one side of the change, the variable name of every occurrence of a secret.
   const search = async (side: 'before' | 'after'): Promise<string[][]> => {
     const contents = await readBlobs(
       io,

@@ -13,8 +13,11 @@ export interface Fingerprint {
   readonly refs: Readonly<Record<string, string>>;
   /** Maps a file name, such as `config`, `hooks/pre-commit` or `info/exclude`, to its mode and hash. */
   readonly files: Readonly<Record<string, string>>;
-  /** The content of HEAD, per working tree. */
+  /**
+   * The content of HEAD in each working tree. The key is `.` for the main working tree, and `worktrees/<name>` for a linked one.
+   */
   readonly heads: Readonly<Record<string, string>>;
+  /** The mode and hash of each working tree's index file, with the same keys as `heads`. */
   readonly indexes: Readonly<Record<string, string>>;
   /**
    * The latest lines of HEAD's reflog, `<old> <new> <who> <when>\t<message>`. The message names the operation, such as commit or
@@ -36,6 +39,7 @@ async function hashFile(path: string): Promise<string | null> {
   return `${(file.mode & 0o7777).toString(8)} ${createHash('sha256').update(bytes).digest('hex')}`;
 }
 
+/** Takes the snapshot of the repository whose root directory is `top`. */
 export async function fingerprint(io: GitIo, top: string): Promise<Fingerprint> {
   const { commonDir, hooksPath } = await repositoryAt(io, top);
   const inside = { cwd: top, gitDir: commonDir };
@@ -78,6 +82,7 @@ function differences(before: Readonly<Record<string, string>>, after: Readonly<R
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].filter((key) => before[key] !== after[key]).toSorted();
 }
 
+/** Whether `ref` is a checked-out branch whose new tip is explained by a new entry of HEAD's reflog with an ordinary message. */
 function isOrdinaryRefChange(before: Fingerprint, after: Fingerprint, ref: string): boolean {
   const checkedOut = [...Object.values(before.heads), ...Object.values(after.heads)].includes(`ref: ${ref}`);
   const now = after.refs[ref];

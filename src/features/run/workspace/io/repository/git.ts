@@ -44,6 +44,7 @@ export interface GitOptions {
 export interface GitResult {
   readonly code: number;
   readonly out: string;
+  /** The raw standard output. `out` is the same output as text. */
   readonly bytes: Buffer;
   readonly err: string;
   readonly outputLimit: boolean;
@@ -67,6 +68,7 @@ const ISOLATION_SETTINGS: readonly string[] = [
   'protocol.allow=never',
   'advice.detachedHead=false',
 ];
+/** Settings that disable the user's global attributes and ignore files. They apply unless `asUser` is set. */
 const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.excludesFile=/dev/null'];
 
 /** Variables that point git at a repository, as they are set when Skein itself is started by a hook. */
@@ -119,6 +121,7 @@ function environment(options: GitOptions): Record<string, string> {
 export async function git(io: GitIo, args: readonly string[], options: GitOptions): Promise<GitResult> {
   const settings = [...ISOLATION_SETTINGS, ...(options.asUser === true ? [] : NOT_AS_USER), ...(options.config ?? [])];
   const max = options.outputBytesMax ?? OUTPUT_BYTES_MAX;
+  // `keepBytes` equals the output limit, so that the whole output is returned.
   const done = await io.exec(['git', ...settings.flatMap((setting) => ['-c', setting]), ...args], {
     cwd: options.cwd,
     env: environment(options),

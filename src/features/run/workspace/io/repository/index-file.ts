@@ -11,9 +11,12 @@ export interface Entry {
   readonly stamp: string;
 }
 
+/** The mode of a submodule entry. */
 export const GITLINK = '160000';
 
+/** The size of the `stat` data with which each entry starts. The object id, the flags and the path follow it. */
 const STAT_BYTES = 40;
+/** The flag of an entry that has two more bytes of flags. */
 const EXTENDED = 0x4000;
 
 /** Returns null if the bytes are not an index of a supported version. */
@@ -27,6 +30,7 @@ export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): read
     const end = bytes.indexOf(0, name);
     if (end < 0) return null;
     entries.push(new IndexEntry(bytes, at, flagsAt, bytes.toString('utf8', name, end)));
+    // An entry is padded with one to eight NUL bytes, to a multiple of eight bytes.
     at += (end - at + 8) & ~7;
   }
   return entries;
@@ -72,5 +76,6 @@ export function fileStamp({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly
   return nanoseconds === 0n ? null : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;
 }
 
+/** Whether the last component of `path` is `name`. */
 export const isNamed = (path: string, name: string): boolean =>
   path.endsWith(name) && (path === name || path.endsWith(`/${name}`));

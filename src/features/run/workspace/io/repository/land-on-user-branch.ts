@@ -1,7 +1,8 @@
 /**
  * Implements `skein land`, which puts a run's commits on the branch that the user has checked out. It has two phases, so that the
  * caller can run the checks on the exact resulting tree in between. `planLand` writes commits but moves no ref. `applyLand`
- * fast-forwards the branch and its working tree, and never overwrites uncommitted work.
+ * fast-forwards the branch and its working tree, and never overwrites uncommitted work. `top` is always the root directory of the
+ * user's working tree.
  */
 import { readCommit } from './commits.ts';
 import { git, type GitIo, gitOk, repositoryAt } from './git.ts';
@@ -18,9 +19,11 @@ export interface LandPlan {
    */
   readonly kind: 'nothing' | 'fastForward' | 'rebase';
   readonly branch: string;
+  /** The branch's current commit. Landing moves the branch to the commit `to`, whose tree is `tree`. */
   readonly from: string;
   readonly to: string;
   readonly tree: string;
+  /** The commits to land. `was` is the id on the run's branch, and `commit` is the id on the user's branch. */
   readonly commits: readonly { readonly task: string; readonly was: string; readonly commit: string }[];
   /** The number of commits on the run's branch that no task created. They are not landed. */
   readonly foreign: number;
@@ -31,12 +34,13 @@ export interface LandRefusal {
   readonly ok: false;
   readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved' | 'hook' | 'signing' | 'regeneration';
   readonly message: string;
+  /** What the user can do about the refusal. */
   readonly todo: string;
   /** The dirty or conflicting paths, or the output lines of a hook or the signing program. */
   readonly paths: readonly string[];
   /** For a conflict, the tasks that conflict and the other tasks that would have landed. */
   readonly tasks?: { readonly conflicting: readonly string[]; readonly others: readonly string[] };
-  /** For a conflict that an agent can resolve, the commit that the run has to merge. */
+  /** Set for a conflict that an agent can resolve: the commit that must first be merged into the run's branch. */
   readonly merge?: string | undefined;
 }
 
@@ -66,7 +70,11 @@ async function readWorkingTreeState(io: GitIo, top: string): Promise<WorkingTree
   return { branch: symbolic.code === 0 ? symbolic.out.trim() : null, head: head.out.trim(), changed };
 }
 
-/** Plans landing the run, or only the given `tasks`, on the checked-out branch. */
+/**
+ * Plans landing the run, or only the given `tasks`, on the checked-out branch. It goes through the tasks' commits (`landings`),
+ * oldest first, and skips those that the branch already has. A commit whose parent is the current tip (`onto`) is used as it is,
+ * and any other is cherry-picked by `Transplant`. `rebase` optionally replaces the plain three-way merge of that cherry-pick.
+ */
 export async function planLand(
   io: GitIo,
   top: string,
@@ -102,6 +110,7 @@ export async function planLand(
   const conflicts = new Map<string, Blocked>();
   const isNamed = (task: string): boolean => tasks?.includes(task) ?? true;
   const leftOut = landings.filter((one) => !isNamed(one.task) && !isOnBranch(one));
+  // Null if the user's branch shares no history with the run.
   const upstream = (await mergeBase(io, inside, tip, head)) === null ? null : head;
   const transplant = new Transplant(io, inside, { tip, upstream, leftOut, rebase });
   for (const one of landings) {
@@ -109,6 +118,7 @@ export async function planLand(
     const [parent, merged] = (await readCommit(io, one.commit, inside)).parents;
     const made = parent === onto ? { ok: true as const, commit: one.commit } : await transplant.pick(one.commit, onto);
     if (!made.ok) {
+      // `failure` means that derived files, which a command generates from other files, could not be regenerated.
       if (made.failure !== undefined && conflicts.size === 0) {
         const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${made.failure}`;
         return refuse('regeneration', message, `repair the command, or ${await manualMergeAdvice(io, top, head, short)}`);
@@ -116,6 +126,7 @@ export async function planLand(
       conflicts.set(one.task, made);
       continue;
     }
+    // A merge commit that adds nothing is dropped, so count the commits that it had merged as not landed.
     if (merged !== undefined && made.commit === onto)
       foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], inside));
     if (made.commit === onto) continue; // the branch already has this change from another commit

@@ -5,7 +5,7 @@ import { baseRef, runBranchRef } from './names.ts';
 import { readRef } from './refs.ts';
 import type { LandedCommit } from './transplant.ts';
 
-/** The first-parent commits of a run's branch, which excludes commits that it merged. */
+/** The history of a run's branch. It follows first parents only, so it excludes the commits that were merged into the branch. */
 export class RunHistory {
   readonly tip: string;
   /** Oldest first. */
@@ -14,7 +14,7 @@ export class RunHistory {
   readonly landings: readonly LandedCommit[];
   /** Null if the ref that marks the run's base is gone. */
   readonly base: string | null;
-  /** Lists the commits of other branches since the run's base. */
+  /** Lists the commits that are reachable from `heads` but not from the run's base. */
   readonly since: (...heads: readonly string[]) => Promise<readonly LoggedCommit[]>;
 
   /** Returns null if the run has no branch. */
@@ -32,7 +32,10 @@ export class RunHistory {
   }
 }
 
-/** Returns a test of whether any of `commits` was derived from a given commit of a run, judging by its Skein trailers. */
+/**
+ * Returns a function that tells whether a run's commit (`original`) is among `commits`, possibly in rewritten form. It compares
+ * landing keys: the run, task and fencing token in the `Skein-Run` and `Skein-Task` trailers of a commit message.
+ */
 export function derivedCommitMatcher(commits: readonly LoggedCommit[]): (original: LoggedCommit) => boolean {
   const byKey = new Map<string, LoggedCommit[]>();
   for (const commit of commits)

@@ -3,6 +3,9 @@
  * it the whole batch has. Recovery after a crash reads the ref to tell which. This file never touches a working tree or any of
  * the user's refs.
  *
+ * In the payload, `chain` is the batch: one checked commit per task, oldest first, each on top of the previous one. `commit` is
+ * the last of them, and `expected` is the commit at which the branch should still be.
+ *
  *   verified ──▶ (update-ref, durable) ──▶ ref moved ──▶ done
  *     └ crash: nothing landed, run again      └ crash: landed; running again returns `already`
  */
@@ -23,6 +26,7 @@ export interface LandOptions {
   readonly checkpoint?: (step: LandStep) => void | Promise<void>;
 }
 
+/** A task's commit on the run's branch. `fence` is the fencing token of the attempt that made the change. */
 export interface Landing {
   readonly task: string;
   readonly fence: number;
@@ -68,8 +72,8 @@ interface FinalCommit {
 }
 
 /**
- * Builds the commits to land: the checked trees with their final messages. Throws if `payload.commit` adds anything beyond
- * `payload.chain`.
+ * Builds the commits to land, without writing them: the checked trees with their final messages. Throws if the history of
+ * `payload.commit` since `payload.expected` contains any commit that is not in `payload.chain`.
  */
 async function buildFinalCommits(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly FinalCommit[]> {
   const { branch, commit, expected, chain } = payload;
@@ -77,6 +81,8 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
   const drafts = await Promise.all(chain.map((one) => readCommit(io, one.commit, inside)));
   const chainParent = drafts[0]?.parents[0];
   const readTreeId = async (sha: string): Promise<string> => (await readCommit(io, sha, inside)).tree;
+  // The chain must end at `commit`, and each commit must be the child of the previous one. A merge commit must name its second
+  // parent in a `Skein-Merge` trailer. The chain must start from `expected`, or from a commit with the same tree.
   const isValidChain =
     chainParent !== undefined &&
     chain.at(-1)!.commit === commit &&
@@ -100,8 +106,9 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
 }
 
 /**
- * Handles a branch that is not at `expected`. An earlier try whose outcome was lost may have landed all or part of the chain,
- * possibly with different messages, so commits are recognised by their trailers as well as by id.
+ * Builds the result when the branch is at `found` instead of `payload.expected`. An earlier try whose outcome was lost may have
+ * landed all or part of the chain, possibly with different messages, so commits are recognised by their trailers as well as by
+ * id. A failure result also lists the tasks that had landed before and that the branch no longer contains (`removed`).
  */
 async function resolveMovedBranch(
   io: GitIo,
@@ -183,6 +190,7 @@ export async function readLog(io: GitIo, repository: Repository, range: readonly
     .toReversed();
 }
 
+/** Returns the landing that a commit's trailers describe, as a list of one, or an empty list if no task created the commit. */
 export function parseLanding({ commit, message }: LoggedCommit): readonly Landing[] {
   const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
   return task === undefined ? [] : [{ task, fence: Number(fence), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];

@@ -45,7 +45,7 @@ export async function writeObject(objects: string, { sha, bytes }: LooseObject, 
   // In a repository that several users share, new folders and objects get the permissions of the object directory.
   const { mode } = statSync(objects);
   if (!existsSync(directory) && mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
-  // With git's own prefix, so `git prune` removes the leftovers of a crash.
+  // The temporary file has git's own prefix, so that `git prune` removes it if a crash leaves it behind.
   const temporary = join(directory, `tmp_obj_${randomUUID()}`);
   const file = openSync(temporary, 'wx', mode & 0o444);
   try {

@@ -13,15 +13,15 @@ export type Merged =
 const CONFLICTS_LISTED = 50;
 
 /**
- * Returns git options for the user's object store. For callers outside the run's host, whose own git directory is removed when
- * the run ends.
+ * Returns git options for the object store of the user's repository. Callers outside a running run use these, because the run's
+ * private git directory is removed when the run ends.
  */
 export async function objectStoreOptions(io: GitIo, top: string): Promise<ObjectOptions> {
   const { commonDir, objects } = await repositoryAt(io, top);
   return { cwd: commonDir, gitDir: commonDir, objects };
 }
 
-/** Conflict markers are labelled with the two commit ids. */
+/** Merges `theirs` into `ours`. Conflict markers are labelled with the two commit ids. */
 export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: string, theirs: string): Promise<Merged> {
   const args = ['merge-tree', '--write-tree', '-z', '--name-only', '--no-messages', ours, theirs];
   const merged = await git(io, args, { ...options, config: DURABLE });
@@ -39,13 +39,15 @@ export async function mergeBase(io: GitIo, options: GitOptions, one: string, oth
   return found.code === 0 ? found.out.trim() : null;
 }
 
+/** Whether `commit` is `head` or one of its ancestors. */
 export async function contains(io: GitIo, options: GitOptions, head: string, commit: string): Promise<boolean> {
   return head === commit || (await mergeBase(io, options, head, commit)) === commit;
 }
 
 /**
- * Writes the commits that a merge task starts from: `base`, which resolves conflicts in favour of `commit`, and `start`, which
- * has the conflict markers. The same arguments always give the same commits.
+ * Prepares a merge task, in which an agent resolves the conflicts of merging `commit` into `onto`. It writes two commits: `base`
+ * is the merge with every conflict resolved in favour of `commit`, and its child `start` has the conflict markers. The same
+ * arguments always give the same commits.
  */
 export async function startMerge(io: GitIo, options: ObjectOptions, onto: string, commit: string): Promise<work.MergeStart> {
   const merged = await mergeCommits(io, options, onto, commit);

@@ -21,19 +21,23 @@ export function taskSlug(task: string): string {
 }
 
 /**
- * The directory of a task's current attempt: `tree/`, the agent's workspace, plus Skein's own files. The path is the same for
- * every attempt, because agents find their sessions by working directory.
+ * The directory of a task's current attempt. It contains the agent's workspace, `tree/`, and Skein's own files. The path is the
+ * same for every attempt, because agent programs look up their saved conversations by working directory.
  */
 export function taskDirectory(places: Places, run: string, task: string): string {
   return join(places.workspaces(run), 'tasks', taskSlug(task));
 }
 
-/** The per-attempt directory of earlier releases. Runs that they stopped still refer to these paths. */
+/**
+ * The directory that earlier releases created for each attempt, named after its fencing token (`fence`). A run that was stopped
+ * under such a release still refers to these paths.
+ */
 export function attemptDirectory(places: Places, run: string, task: string, fence: number): string {
   return join(places.workspaces(run), `${taskSlug(task)}-${fence}`);
 }
 
 export const runtimeGitPath = (places: Places, run: string): string => join(places.workspaces(run), 'runtime.git');
+/** The ref that keeps the commit with an attempt's change. */
 export const changeRef = (run: string, task: string, fence: number): string => `refs/skein/${run}/${taskSlug(task)}/${fence}`;
 export const composedRef = (run: string, task: string, fence: number): string => `${changeRef(run, task, fence)}-composed`;
 /** The ref that claims a run's number and points to its base commit. */

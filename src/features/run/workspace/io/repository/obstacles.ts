@@ -14,6 +14,7 @@ export interface Move {
   readonly obstacles: readonly string[];
 }
 
+/** The file modes that `git diff-tree` prints for a path that does not exist, and for a submodule. */
 const ABSENT = '000000';
 const SUBMODULE = '160000';
 
@@ -55,6 +56,10 @@ function pathPrefixes(path: string): string[] {
   return path.split('/').map((_, at, names) => names.slice(0, at + 1).join('/'));
 }
 
+/**
+ * Returns the file, if any, that prevents creating `path`: a file at the path itself, in place of a parent directory, or inside a
+ * directory at the path. Files whose inodes are in `removed` do not count, because the move deletes them anyway.
+ */
 function findObstacles(top: string, path: string, isSubmodule: boolean, removed: ReadonlySet<string>): string[] {
   for (const prefix of pathPrefixes(path)) {
     const file = tryLstat(join(top, prefix));

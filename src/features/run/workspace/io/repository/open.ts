@@ -28,6 +28,7 @@ export interface OpenRepository {
   /** Notes for the user on how the agents' workspaces will differ from the working tree. */
   readonly notes: readonly string[];
 }
+/** Why no run can start here. `code` is the exit code for the command, and `todo` tells the user what to do. */
 export interface NoRepository {
   readonly ok: false;
   readonly code: 4;
@@ -90,7 +91,8 @@ export async function openRepository(
   const start = base === undefined ? 'HEAD' : await resolveCommit(io, top, base.commit);
   if (start === null) return repositoryError(`${top} has no commit ${base!.commit}`, 'fetch it first');
   const [head, status, config, shallow] = await Promise.all([
-    // A literal `skein` would be expanded to `skein/*`.
+    // `--branches` detects a branch named `skein`. The pattern is `skei[n]` because git would expand a plain `skein` to
+    // `skein/*`.
     git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser),
     base !== undefined
       ? { out: `# branch.head ${base.branch}` }
@@ -159,8 +161,9 @@ export async function resolveCommit(io: GitIo, top: string, revision: string): P
 }
 
 /**
- * Returns notes on how git filters make the agents' workspaces differ from the user's tree. `entries` are lines of `ls-tree`
- * output.
+ * Returns notes on how git filters make the agents' workspaces differ from the user's tree, and whether Git LFS is used. It
+ * compares the filters that `.gitattributes` files name with those that the user has configured (`drivers`). `entries` are lines
+ * of `ls-tree` output.
  */
 async function filterNotes(
   io: GitIo,
@@ -235,7 +238,7 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
     .map(Number);
   for (let next = Math.max(0, ...taken) + 1; ; next++) {
     const run = String(next);
-    // Another run claimed this number first.
+    // `moveRef` returns false if the ref already exists, which means that another run claimed this number first.
     if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue;
     await mkdir(join(stateDirectory, 'runs', run), { recursive: true, mode: 0o700 }); // prompts, diffs and outputs are private
     return run;

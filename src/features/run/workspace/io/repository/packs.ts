@@ -44,8 +44,8 @@ export async function createPack(io: GitIo, top: string, commit: string, tips: r
 }
 
 /**
- * Validates every object in a pack and adds the pack to the repository. The index is renamed last, because a reader that sees it
- * needs the pack.
+ * Validates every object in a pack and adds the pack to the repository. The pack's `.idx` file is renamed into place last,
+ * because git uses a pack as soon as it sees that file.
  */
 export async function importPack(io: GitIo, top: string, pack: Uint8Array): Promise<void> {
   const repository = await repositoryAt(io, top);

@@ -136,7 +136,7 @@ async function retryWhileLocked(
 export async function workingTreesOnBranch(io: GitIo, repository: Repository, ref: string): Promise<readonly string[]> {
   const linked = join(repository.commonDir, 'worktrees');
   const folders = [repository.commonDir, ...(existsSync(linked) ? readdirSync(linked).map((name) => join(linked, name)) : [])];
-  // Start git only if a HEAD file names the branch or is inconclusive, as with reftable.
+  // Start git only if a HEAD file names the branch or is inconclusive. With the reftable format, HEAD points to `.invalid`.
   const isOther = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
   if (folders.every((folder) => isOther(readTrimmed(join(folder, 'HEAD'))))) return [];
   const done = await git(io, ['worktree', 'list', '--porcelain', '-z'], commonDirOptions(repository));

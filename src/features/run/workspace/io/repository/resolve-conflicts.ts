@@ -6,11 +6,13 @@ import { looseObject, writeObject } from './loose-object.ts';
 import { editTree, type TreeEntry } from './trees.ts';
 
 export interface Conflicted {
+  /** The commit that is the merge base. */
   readonly base: string;
   /** The commit on the "ours" side. */
   readonly onto: string;
   /** The commit on the "theirs" side. */
   readonly change: string;
+  /** The result of the merge, with conflict markers in the paths that `conflicts` lists. */
   readonly tree: string;
   readonly conflicts: readonly string[];
 }

@@ -10,8 +10,10 @@ import { removeInBackground } from './remove-tree.ts';
 const ENTRIES_PER_TURN = 1024; // a few milliseconds of work before yielding to the event loop
 
 /**
- * Keeps only the unmodified files of `entries`, in folders that still have `folderMode`. `.git` and submodules are removed too.
- * Does not follow links. Rejects if something cannot be read or removed, such as a name that is not UTF-8.
+ * Deletes everything in the checkout `tree` except the files that are unmodified according to its git index (`entries`). A folder
+ * is deleted whole if its mode is no longer `folderMode`, and so are `.git` and submodules. Large folders are moved to `trash`
+ * and deleted in the background. Does not follow links. Rejects if something cannot be read or removed, such as a name that is
+ * not UTF-8.
  */
 export async function scrub(tree: string, entries: readonly Entry[], folderMode: number, trash: string): Promise<void> {
   const stamps = new Map(entries.map(({ path, stamp }) => [path, stamp]));

@@ -1,7 +1,7 @@
 /**
- * Builds a git tree from a workspace's changes, applying the user's clean filters. A path keeps the filter that the base commit
- * assigns to it, regardless of the agent's edits to `.gitattributes`, so content that should be encrypted is never stored as
- * plaintext.
+ * Builds a git tree from the changes that an agent made in its workspace, applying the user's git clean filters, such as Git LFS
+ * or git-crypt. The "base" is the commit that the workspace started from. A path keeps the filter that the base assigns to it,
+ * regardless of the agent's edits to `.gitattributes`, so content that should be encrypted is never stored as plaintext.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,12 +24,19 @@ import { editTree, type TreeEntry } from './trees.ts';
 
 export interface Staging {
   readonly repository: Repository;
+  /**
+   * The user's git settings for converting files to blobs: filter programs (`drivers`), line endings (`settings`) and the text of
+   * `.git/info/attributes` (`attributes`).
+   */
   readonly conversions: Conversions;
+  /** The index entries of the base commit, and whether it has `.gitattributes` files that assign filters. */
   readonly base: BaseSnapshot;
   readonly baseTree: string;
   /** Git options whose index contains the base and whose working tree is the workspace. */
   readonly onDisk: GitOptions;
-  /** Returns the same options with a git directory private to this attempt, which has the user's attributes. */
+  /**
+   * Returns `onDisk` with a git directory that is private to this attempt and has a copy of the user's `info/attributes` file.
+   */
   readonly converting: () => GitOptions;
 }
 
@@ -37,7 +44,10 @@ export interface Staging {
 const DIRECT_FILES_MAX = 16;
 const DIRECT_BYTES_MAX = 256 * 1024;
 
-/** Returns the new tree, and a violation for each change that could not be staged. */
+/**
+ * Stages the changed paths in `found`: files that were `written` or `removed`, and submodule commits (`gitlinks`). Returns the
+ * new tree, and a violation (a reason to reject the change) for each path that could not be staged.
+ */
 export async function stage(
   io: GitIo,
   staging: Staging,
@@ -57,6 +67,7 @@ async function writeDirectly(
 ): Promise<string | null> {
   const { repository, conversions, base, baseTree, onDisk } = staging;
   const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
+  // `traits` has the repository's `core.*` settings. File modes on disk are unreliable if `filemode` or `symlinks` is off.
   const knowsModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
   if (converts || !knowsModes || gitlinks.length > 0 || written.some(isAttributes)) return null;
   if (written.length + removed.length > DIRECT_FILES_MAX) return null;
@@ -75,6 +86,10 @@ async function writeDirectly(
 
 const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
 
+/**
+ * Stages the changes with `git update-index`, and returns the violations. If filters may be involved, it looks up each path's
+ * filter before and after staging the `.gitattributes` edits. The filter from the base wins, and removing it is a violation.
+ */
 async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges): Promise<readonly work.Violation[]> {
   const { conversions, base, onDisk } = staging;
   const violations: work.Violation[] = [];
@@ -83,6 +98,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
     if (paths.length === 0) return;
     const command = ['update-index', ...args, '-z', '--stdin'];
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
+    // Only a command that runs the user's filters has `userEnvironment` set.
     if (done.code !== 0 && options.userEnvironment === true) return refuse(`a git filter failed: ${filterFailure(done.err)}`);
     if (done.code !== 0) throw gitFailure(command, options, done);
     for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not accept this name`);
@@ -96,6 +112,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
   } else {
     const options = staging.converting();
     const gone = new Set(found.removed);
+    // An edit to `.gitattributes` can also take the filter off an unchanged file, so check every regular file of the base.
     const kept = reassigns
       ? base.entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !gone.has(path) ? [path] : []))
       : [];
@@ -120,6 +137,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
         refuse(`${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`);
       else filters.set(path, filter);
     }
+    // Pin each written path to its filter in `info/attributes`, which overrides all `.gitattributes` files.
     const lines = [...filters].map(([path, filter]) => attributeLine(path, filter));
     writeFileSync(join(options.gitDir!, 'info', 'attributes'), `${conversions.attributes}\n${lines.join('')}`);
     const names = [...filters.values()].filter((name) => name !== undefined).filter((name) => conversions.drivers.has(name));

@@ -1,8 +1,9 @@
 /**
  * Collects ("takes") an agent's change from its workspace as a commit, whether the agent edited, staged, committed, reset,
  * stashed or deleted `.git`. Files are read with Skein's own index and configuration, so nothing that the agent configured
- * (filters, hooks, fsmonitor, textconv, excludes) has any effect. It does not judge the change. It only reports what cannot be
- * collected: oversized files, non-portable paths, links that leave the repository and filters that cannot be applied.
+ * (filters, hooks, fsmonitor, textconv, excludes) has any effect. This file does not judge the change. It only reports what
+ * cannot be collected, as "violations": oversized files, non-portable paths, links that leave the repository and filters that
+ * cannot be applied. The "base" is the commit that the workspace started from.
  */
 import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -34,7 +35,7 @@ import { baseIndexPath, earlierIndexPath, readAttemptFence } from './workspace.t
 
 /** A larger patch is stored without its binary data. The commit still has everything. */
 const BINARY_PATCH_BYTES_MAX = 4 * 1024 * 1024;
-/** Beyond this only a summary is kept, and screening holds the change for review. */
+/** For a larger patch only a summary is stored, and screening holds the change for review. */
 const PATCH_BYTES_MAX = 32 * 1024 * 1024;
 const READ_BYTES_MAX = 256 * 1024 * 1024; // enough for an index of two million files
 /** The first violations are enough for the user and for the agent's next attempt. */
@@ -49,6 +50,7 @@ export function fileChanges(output: string): readonly work.FileChange[] {
   const status = new Map<string, work.FileChange['status']>();
   const files: work.FileChange[] = [];
   let at = 0;
+  // First come the `--raw` records, which give each path's status.
   while (parts[at]?.startsWith(':') === true) {
     const [, , before, after, letter = ''] = parts[at]!.split(' ');
     const path = parts[at + 1]!;
@@ -60,6 +62,7 @@ export function fileChanges(output: string): readonly work.FileChange[] {
       at += 2;
     }
   }
+  // Then come the `--numstat` records with the line counts. For a rename, the old and new paths follow as separate fields.
   while (parts[at] !== undefined && parts[at] !== '') {
     const [added = '-', removed = '-', ...rest] = parts[at]!.split('\t');
     const renamed = rest.join('\t') === '';
@@ -73,6 +76,10 @@ export function fileChanges(output: string): readonly work.FileChange[] {
   return files;
 }
 
+/**
+ * Creates the `work.take` activity, which commits the workspace's changes and stores their patch as a blob. It returns null if
+ * the attempt's directory is gone, or belongs to a later attempt, which has a higher fencing token (`fence`).
+ */
 export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
   return async (payload, io) => {
     // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
@@ -124,7 +131,7 @@ export interface Collection {
 export interface Collected {
   readonly tree: string;
   readonly violations: readonly work.Violation[];
-  /** Changed paths that `takes` excluded. */
+  /** The changed paths that were left out because `Collection.takes` returned false. */
   readonly left: readonly string[];
 }
 
@@ -145,8 +152,9 @@ export async function collectTree(io: GitIo, places: Places, collection: Collect
 }
 
 /**
- * Excludes derived files that are outside the task's claims. An agent may run the generator to test its work, but such files are
- * regenerated before the change lands.
+ * Returns the test of whether a changed path belongs in the commit. It excludes derived files (those that a command generates)
+ * outside the task's claims. An agent may run the generator to test its work, but such files are regenerated before the change
+ * lands.
  */
 function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
   if (derived.length === 0 || spec.claims.length === 0) return () => true;
@@ -160,7 +168,10 @@ export function matchesAny(patterns: readonly string[]): (path: string) => boole
   return (path) => globs.some((glob) => glob.matches(path));
 }
 
-/** Fills `options.index` with the base commit, from the saved index `kept` if it exists. */
+/**
+ * Creates the index file `options.index` with the content of the base commit. It copies the index that was saved at checkout
+ * (`kept`) if that exists.
+ */
 async function startIndex(io: GitIo, options: GitOptions, kept: string, base: string): Promise<void> {
   const index = options.index!;
   // Remove the lock too. A killed git may have left it, and no other process uses this index.
@@ -173,6 +184,10 @@ async function startIndex(io: GitIo, options: GitOptions, kept: string, base: st
   utimesSync(index, written, written);
 }
 
+/**
+ * Lists the workspace's modified, deleted and new files, classifies them, and stages those that `takes` accepts. `reading` has
+ * the git options of Skein's own git directory, with an index that contains the base.
+ */
 async function stageWorkspace(
   io: GitIo,
   repository: Repository,
@@ -184,6 +199,7 @@ async function stageWorkspace(
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
   const [base, conversions] = await Promise.all([readBaseSnapshot(io, reading, entries), readConversions(io, repository)]);
   const onDisk = { ...reading, cwd: tree, workTree: tree, config: [...reading.config!, ...conversions.settings] };
+  // Lists untracked files, each prefixed with `?`, and whatever `flags` adds. `rules` are ignore rules to apply.
   const list = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
     const file = join(attempt, 'take.rules');
     writeFileSync(file, [excludeRules(repository), ...rules].join('\n'));
@@ -191,17 +207,19 @@ async function stageWorkspace(
   };
   let listing = await list(['-m', '-d'], base.rules);
   if (listing.some((line) => isNamed(line.slice(2), '.gitignore'))) {
-    // The changed `.gitignore` rules decide which new files are included, unless they ignore everything and would discard the
-    // work.
+    // The agent changed a `.gitignore` file, so list the new files again under the changed rules. If those rules ignore
+    // everything, keep the first listing too, because the agent's work would otherwise be lost.
     const kept = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
     listing = [...kept, ...(await list(['--exclude-per-directory=.gitignore'], []))];
   }
+  // Returns git options with a private git directory that has a copy of the user's `info/attributes` file.
   const converting = (): GitOptions => {
     const gitDir = join(attempt, 'take.git');
     makeGitDirectory(gitDir, repository, { head: commit, bare: false });
     writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
     return { ...onDisk, gitDir };
   };
+  // This file lists the paths that installing dependencies created. They are not part of the agent's change.
   const prepared = join(attempt, 'prepared');
   const found = await classifyChanges(
     {

@@ -1,6 +1,10 @@
 /**
- * Copies selected commits of a run onto another branch. It never resolves a conflict on its own. A conflicting file gets the
- * version that the run produced when it merged the other side, minus the changes of the tasks that are left out.
+ * Copies ("transplants") selected commits of a run onto another branch, the target. The tasks that were not selected are "left
+ * out".
+ *
+ * This code never invents the resolution of a conflict. It reuses one from the run: if the target branch was merged into the
+ * run's branch, a conflicting file gets the run's version, with the changes of the left-out tasks reverted. Otherwise the
+ * result is `Blocked`.
  */
 import { buildCommit, readCommit, writeCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
@@ -14,14 +18,15 @@ export interface LandedCommit extends LoggedCommit {
   readonly task: string;
 }
 
+/** Why a commit cannot be copied. `conflicts` lists the conflicting paths. */
 export interface Blocked {
   readonly ok: false;
   readonly conflicts: readonly string[];
-  /** The run has to merge this commit first. */
+  /** A commit that must first be merged into the run's branch, so that the conflict is resolved there. */
   readonly merge?: string;
-  /** A left-out task whose change cannot be separated from this one. */
+  /** A left-out task whose change to the conflicting files cannot be separated from the change that is being copied. */
   readonly entangled?: string;
-  /** Why derived files could not be regenerated. */
+  /** Why derived files, which a command generates from other files, could not be regenerated. */
   readonly failure?: string;
 }
 
@@ -39,8 +44,9 @@ export interface TransplantPlan {
   readonly upstream: string | null;
   /** The commits of the tasks to exclude from the result, oldest first. */
   readonly leftOut: readonly LandedCommit[];
-  /** Other branches that the result builds on, to which people may have pushed. */
+  /** The tips of other branches that the result builds on. People may have pushed commits of their own to them. */
   readonly heads?: readonly string[];
+  /** Tried before git's plain three-way merge when a commit is cherry-picked. */
   readonly rebase?: Rebase | undefined;
 }
 
@@ -50,7 +56,7 @@ export class Transplant {
   readonly #io: GitIo;
   readonly #options: ObjectOptions;
   readonly #plan: TransplantPlan;
-  /** Files that already have their final version, which later commits must not change. */
+  /** The paths whose conflict was resolved with the run's final version. Commits that are copied later must not change them. */
   readonly #settled = new Set<string>();
 
   constructor(io: GitIo, options: ObjectOptions, plan: TransplantPlan) {
@@ -58,8 +64,9 @@ export class Transplant {
   }
 
   /**
-   * Cherry-picks `commit` onto `onto`, or returns `onto` if the result is empty. For a merge commit, only the agent's edits
-   * outside the conflicts are picked.
+   * Cherry-picks `commit` onto `onto` and returns the new commit, or `onto` if the result is empty. A merge commit is skipped
+   * unless `onto` already contains its second parent. In that case, only the edits that the agent made outside the conflicting
+   * files are picked.
    */
   async pick(commit: string, onto: string): Promise<TransplantResult> {
     const [io, options] = [this.#io, this.#options];
@@ -86,8 +93,8 @@ export class Transplant {
   }
 
   /**
-   * Returns a commit that has both `head` and `other` as ancestors. `squashed` lists commits of `head` whose changes `other`
-   * contains under different ids.
+   * Merges `other` into `head`, and returns a commit that has both as ancestors. `squashed` lists commits of `head` whose changes
+   * `other` contains under different ids. If the ordinary merge conflicts, each of those is tried as the merge base.
    */
   async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<TransplantResult> {
     const [io, options] = [this.#io, this.#options];
@@ -111,6 +118,11 @@ export class Transplant {
     return { ok: true, commit: await writeCommit(options.objects, buildCommit(parts)) };
   }
 
+  /**
+   * Resolves the conflicts of `merged` with the run's versions of the files, or returns why that is impossible. It merges
+   * `upstream` into the run's tip, reverts the left-out tasks in that tree (`source`), and takes from there the conflicting paths
+   * and those that were resolved earlier.
+   */
   async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
     const [io, options] = [this.#io, this.#options];
     const { tip, upstream, leftOut, heads = [] } = this.#plan;
@@ -120,6 +132,7 @@ export class Transplant {
     const blocked = { ok: false, conflicts } as const;
     if (upstream === null) return blocked;
     const isInTheWay = (other: Merged): boolean => !other.ok && other.conflicts.some((path) => paths.has(path));
+    // Do not overwrite edits to these paths that someone other than Skein committed and that the run has not merged.
     for (const head of heads) {
       const committers = await gitOk(
         io,
@@ -162,6 +175,7 @@ export class Transplant {
     return editTree(this.#io, this.#options, tree, edits);
   }
 
+  /** Wraps a tree in a commit without parents, for git operations that need a commit. */
   #temporaryCommit(tree: string): Promise<string> {
     return writeCommit(
       this.#options.objects,

@@ -33,6 +33,7 @@ export async function editTree(
   edits: ReadonlyMap<string, TreeEntry | null>,
 ): Promise<string | null> {
   const writer = new TreeWriter(tree);
+  // Applies edits, whose paths are relative to one folder, to that folder's tree, and recurses into its subfolders.
   const edit = async (sha: string | undefined, own: readonly (readonly [string, TreeEntry | null])[]): Promise<Tree | null> => {
     const entries = new Map(await readTreeEntries(io, options, sha));
     const inner = new Map<string, (readonly [string, TreeEntry | null])[]>();
@@ -71,6 +72,7 @@ export async function mergeDisjoint(
   theirs: string,
 ): Promise<string | null> {
   const writer = new TreeWriter(base);
+  // Merges one folder. The arguments are its tree ids in the base, ours and theirs, or undefined where it does not exist.
   const merge = async (...shas: readonly (string | undefined)[]): Promise<Tree | null> => {
     const [from = EMPTY, left = EMPTY, right = EMPTY] = await Promise.all(shas.map((sha) => readTreeEntries(io, options, sha)));
     const entries = new Map(left);
@@ -96,6 +98,7 @@ export async function mergeDisjoint(
 /** Maps the path of every non-folder entry in a tree to its object id, in git's order. */
 export async function listTreeFiles(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
   const files = new Map<string, string>();
+  // Adds a folder's files to `files`. Returns false if `trees` lacks the folder or one of its subfolders.
   const visit = (sha: string, folder: string, trees: ReadonlyMap<string, Tree>): boolean => {
     const entries = trees.get(sha);
     if (entries === undefined) return false;
@@ -111,6 +114,7 @@ export async function listTreeFiles(io: GitIo, options: GitOptions, tree: string
 
 /** Buffers the tree objects of one result, so that nothing is written if the operation falls back to git. */
 class TreeWriter {
+  /** Any object id of the repository. Its length selects SHA-1 or SHA-256. */
   readonly #sampleId: string;
   readonly #objects: LooseObject[] = [];
 
@@ -118,6 +122,7 @@ class TreeWriter {
     this.#sampleId = sampleId;
   }
 
+  /** Sets the subfolder `name` of `parent`, or removes it if it is empty, because git stores no empty folders. */
   put(parent: Map<string, TreeEntry>, name: string, folder: Tree): void {
     if (folder.size === 0) parent.delete(name);
     else parent.set(name, { mode: FOLDER, sha: this.#add(folder) });
@@ -130,6 +135,7 @@ class TreeWriter {
     return sha;
   }
 
+  /** Encodes a tree in git's format, buffers it and returns its id. Git sorts a folder as if its name ended in `/`. */
   #add(tree: Tree): string {
     const key = ([name, { mode }]: readonly [string, TreeEntry]): string => (mode === FOLDER ? `${name}/` : name);
     const sorted = [...tree].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));

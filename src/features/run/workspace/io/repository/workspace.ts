@@ -25,14 +25,21 @@ export interface WorkspaceOptions {
   readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
 }
 
+/**
+ * Records the fencing token of the attempt that owns a directory. All attempts of a task use the same directory, and a later
+ * attempt has a higher token.
+ */
 const FENCE_FILE = 'fence';
 
 /**
- * The path of the index saved right after checkout, where the agent cannot write. It lets `take.ts` read only the files modified
- * since.
+ * The path of the git index that is saved right after checkout, in the attempt's directory, where the agent cannot write. With
+ * this index, `take.ts` has to read only the files that were modified since.
  */
 export const baseIndexPath = (attempt: string, base: string): string => join(attempt, `${base}.index`);
-/** The path of the index with the earlier attempt's change, if the workspace started with one. */
+/**
+ * The path of a saved git index that contains an earlier attempt's change. It exists only if the workspace started with that
+ * change applied.
+ */
 export const earlierIndexPath = (attempt: string): string => join(attempt, 'earlier.index');
 
 /**
@@ -57,6 +64,10 @@ const CLONE_CONFIG: readonly string[] = [
   '\tauto = false',
 ];
 
+/**
+ * Creates the `work.workspace` activity. In its payload, `base` is the commit to check out, `from` is the commit of an earlier
+ * attempt whose change is applied on top, and `follows` names another task whose directory is reused.
+ */
 export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return (payload, io) => {
     const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
@@ -73,6 +84,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     writeFileSync(join(attempt, FENCE_FILE), String(payload.fence));
     const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
     const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
+    // Reuses a spare checkout if there is one. `inTree` has the git options for the checkout, and `index` the bytes of its index.
     const { inTree, index } = await checkOutPooled(io, repository, wanted);
     writeFileSync(join(tree, '.git', 'info', 'exclude'), excludeRules(repository));
     if (earlier !== null) {
@@ -107,6 +119,10 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
   }
 }
 
+/**
+ * Creates the activity that removes a workspace, unless a later attempt already owns the directory. It also removes the directory
+ * that earlier releases used for the attempt (`attemptDirectory`).
+ */
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {
     const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
