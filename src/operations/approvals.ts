@@ -1,4 +1,7 @@
-/** The messages that a policy holds for approval: finding them, and deciding them. */
+/**
+ * Finds and decides approval requests: messages that a policy holds until a person approves or rejects them. The requests are
+ * grouped by flow, the engine that runs a fleet's agents.
+ */
 import { type DeliveredDecision, findApproval, openDecider } from '../features/flow/approval-store.ts';
 import { failure, ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
@@ -15,7 +18,10 @@ export function isApprovalId(word: string): boolean {
   return /^approval\/[0-9a-f]+$/.test(word);
 }
 
-/** Finds the approval requests with these ids, or all undecided ones if `ids` is empty. `withData` also loads large payloads. */
+/**
+ * Finds the undecided approval requests with these ids, or all of them if `ids` is empty. Throws if an id is unknown. `withData`
+ * also loads large payloads.
+ */
 export async function findApprovals(deployment: Deployment, ids: readonly string[], withData: boolean): Promise<StoredApprovals> {
   const other = ids.find((word) => !isApprovalId(word));
   if (other !== undefined)
@@ -35,7 +41,10 @@ export function filterApprovals(stored: StoredApprovals, isWanted: (id: string) 
   return { ...stored, flows };
 }
 
-/** Decides all of the requests, oldest first. Resolves once every decision is durable. */
+/**
+ * Approves or rejects all of the requests, oldest first, and signs each decision with the operator's `key`. Resolves once every
+ * decision is durable.
+ */
 export async function decideApprovals(
   { flows, signers }: StoredApprovals,
   decision: 'approve' | 'reject',

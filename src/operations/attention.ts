@@ -22,6 +22,7 @@ export interface Attention {
     | 'unreadable';
   /** The halt id, or the name of the host; empty for a store whose host is unknown. */
   readonly subject: string;
+  /** The problem, as text for the operator. */
   readonly what: string;
   /** The command or step that deals with it; may be empty. */
   readonly next: string;
@@ -36,6 +37,7 @@ export interface Health {
 
 export type HostState = 'running' | 'stopped' | 'interrupted' | 'failed' | 'unresponsive';
 
+/** Derives a host's state from its store and from its answer to a health request. `health` is null if it did not answer. */
 export function hostState({ pid, wasKilled }: StoredHost, health: HostHealth | null): HostState {
   if (pid === null) return wasKilled ? 'interrupted' : 'stopped';
   return health === null ? 'unresponsive' : health.failure === null ? 'running' : 'failed';
@@ -71,7 +73,7 @@ export function nodeAttention(node: NodeHealth & { readonly name: string; readon
   const item = (kind: Attention['kind'], what: string, next = ''): Attention => ({ kind, subject: `node ${name}`, what, next });
   if (!answered) return [item('unresponsive', `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`)];
   return [
-    // Halts and budgets have their own entries.
+    // Skip the problems that report a halt, such as `global is HALTED`, or an exhausted budget. Those get their own entries.
     ...problems.filter((problem) => !/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)).map((problem) => item('node', problem)),
     ...localHalts.map((halt) =>
       item(
@@ -98,6 +100,10 @@ export function deadLetterAttention(subject: string, count: number, next: string
   return count === 0 ? [] : [{ kind: 'dead-letters', subject, what: pluralize(count, 'dead letter'), next }];
 }
 
+/**
+ * The problems of a flow, which runs a fleet's agents: pending approvals, exhausted budgets, open circuit breakers, and messages
+ * that cannot reserve enough budget.
+ */
 export function flowAttention({ name, status }: FlowSnapshot): readonly Attention[] {
   const subject = `host/flow/${name}`;
   const approvals = status.agents.flatMap(({ name: agent, awaitingApproval: count }): Attention[] =>
@@ -126,7 +132,8 @@ export function flowAttention({ name, status }: FlowSnapshot): readonly Attentio
       const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${pluralize(waiting, 'message')} waiting: ${breaker.error}`;
       found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
     }
-    // Steps that only wait for running steps to release their reservations need no attention.
+    // Messages that await budget are stuck only if no running step has a reservation (`reserved`) that it will release. An
+    // exhausted budget was already reported above.
     const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
     if (awaitingBudget > 0 && isStuck) {
       const what = `${pluralize(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;

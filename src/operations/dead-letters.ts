@@ -12,7 +12,8 @@ export interface LetterQuery {
   /** The host or run to read. Null means every host and the newest run. */
   readonly host: string | null;
   /**
-   * True if `host` is user input, which is resolved and must match something. Otherwise it is an exact ledger name or run number.
+   * True if `host` is a name that the user typed, which is resolved and must match something. Otherwise it is an exact ledger
+   * name or run number.
    */
   readonly isWord: boolean;
 }
@@ -35,13 +36,18 @@ export interface LetterStore {
   readonly letters: readonly DeadLetter[];
   /** Loads the full value of a payload, which may be stored as a blob. */
   load(stored: Json): Promise<Json>;
+  /** Opens a reader for the stored state of the fleet or flow that the letters belong to, or returns null if there is none. */
   source(): Promise<FleetSource | null>;
+  /** Retries or drops one letter. */
   settle(key: string, action: 'retry' | 'drop', how?: SettleOptions): Promise<Outcome<DeadLetterDone>>;
 }
 
 export interface SettleOptions {
   readonly person?: string;
-  /** The first step to repeat; empty for all. Default: continue at the failed step. */
+  /**
+   * The name of the handler's first step to repeat in a retry; the empty string repeats all steps. Default: continue at the
+   * failed step.
+   */
   readonly from?: string | undefined;
 }
 
@@ -57,7 +63,10 @@ export interface LetterAddress {
 
 export interface SettledLetters {
   readonly settled: readonly (LetterAddress & { readonly done: DeadLetterDone })[];
-  /** Letters that no longer existed: another operator, or a retry of their caller, had already retried or dropped them. */
+  /**
+   * Letters that no longer existed. Another operator had already retried or dropped them, or they were removed when the message
+   * that had called them was retried.
+   */
   readonly gone: readonly LetterAddress[];
   readonly failed: readonly (LetterAddress & { readonly error: string })[];
 }
@@ -66,7 +75,10 @@ export function allStores({ main, hosts }: LetterStores): readonly LetterStore[]
   return main === null ? hosts : [main, ...hosts];
 }
 
-/** Finds the one letter whose key ends with `suffix`, preferring those of `main`. Throws if none or several match. */
+/**
+ * Finds the one letter whose key ends with `suffix`. The other stores are searched only if `main` has no match. Throws if none or
+ * several match.
+ */
 export function findLetter({ place, main, hosts }: LetterStores, suffix: string): FoundLetter {
   const matching = (stores: readonly LetterStore[]): FoundLetter[] =>
     stores.flatMap((store) => store.letters.filter(({ key }) => key.endsWith(suffix)).map((letter) => ({ store, letter })));
@@ -81,7 +93,10 @@ export function findLetter({ place, main, hosts }: LetterStores, suffix: string)
   throw failure('usage', what, `skein dlq list${only === undefined ? '' : ` --run ${only}`}`);
 }
 
-/** The steps that a retry would keep and repeat. Null for a letter that never reached a handler of a fleet or flow. */
+/**
+ * Returns which of the handler's steps a retry would keep, and which it would repeat. Returns null for a letter that never
+ * reached a handler of a fleet or flow.
+ */
 export async function planRetry({ store, letter }: FoundLetter, from?: string): Promise<RetryPlan | null> {
   const { planRetry: retryPlanOf } = await import('../features/fleet/inspect/retry-plan.ts');
   const plan = await retryPlanOf(() => store.source(), store.host, letter, from);

@@ -32,17 +32,24 @@ export type Deployment = DirectoryDeployment | PostgresDeployment;
 export interface DirectoryDeployment extends Storage {
   readonly kind: 'directory';
   readonly home: string;
-  /** The coding runs of its repository. Without a repository, the list of runs is empty. */
+  /**
+   * Opens the coding runs of the repository (`Fleet` is the earlier name of `Runs`). Without a repository, the list of runs is
+   * empty.
+   */
   runs(): Promise<Fleet>;
 }
 
-/** One fleet of a cluster. Its halts, operators and policy cover every fleet of the database. It connects on first use. */
+/**
+ * One fleet of a cluster. Halts, operators and policy are shared, so those of this deployment cover every fleet in the database.
+ * It connects on first use.
+ */
 export interface PostgresDeployment extends Storage {
   readonly kind: 'postgres';
   /** The state directory of this process, if it has one. */
   readonly home: string | null;
-  /** Whether a node has run in `home`. */
+  /** Whether a cluster node has run in `home`. */
   readonly isNode: boolean;
+  /** Returns the connection to the cluster. */
   link(): Promise<ClusterClient>;
   close(): Promise<void>;
 }
@@ -61,11 +68,12 @@ interface Storage {
   flowLogs(subject: string | null): Promise<FlowLogs | null>;
   /** Returns null if there is no such fleet or flow. */
   fleet(name: string): Promise<StoredFleet | null>;
-  /** The approval requests. The full data can be loaded for at least those that `isShown` selects. */
+  /** The approval requests. `isShown` selects, by id, the requests whose full payload the caller will need. */
   approvals(isShown: (id: string) => boolean): Promise<StoredApprovals>;
   deadLetters(query: LetterQuery): Promise<LetterStores>;
   ledgers(): Promise<LedgerSource[]>;
   verify(request: VerifyRequest): Promise<Verification>;
+  /** Returns a Merkle inclusion proof for one ledger entry. */
   prove(ledger: string | null, index: number): Promise<EntryProofReport>;
   explain(subject: string, run: string | null): Promise<Explained>;
   postmortem(subject: string | null, period: Period): Promise<Postmortem>;
@@ -80,17 +88,22 @@ interface Storage {
 }
 
 export interface HaltControl {
-  /** Resolves once every host or node has answered, or after five seconds. */
+  /** Orders a halt. Resolves once every host or node has answered, or after five seconds. */
   order(request: HaltRequest, person: string | undefined): Promise<RecordedHalt>;
   /** The active halts, most severe first. Writes nothing. */
   active(): Promise<readonly HaltRow[]>;
   /**
-   * Lists the halts. In a cluster, `local` marks those that exist only in the node's state directory. Unless `keepsLocal` is set,
-   * these are first copied to the cluster, which gives them new ids.
+   * Lists the halts. In a cluster, `local` marks a halt that exists only in the node's state directory. Unless `keepsLocal` is
+   * set, such halts are first copied to the cluster, which gives them new ids.
    */
   list(keepsLocal?: boolean): Promise<readonly (HaltRow & { readonly local?: true })[]>;
   resume(ids: readonly string[], reason: string, signer: Signer): Promise<readonly ResumeReport[]>;
+  /** What a halt of the scope would reach, and what it would take to resume. Changes nothing. */
   plan(scope: string): Promise<HaltPlan>;
+  /**
+   * Lists the operators who may halt and resume. `key` is the path of an operator's key file, or null for the state directory's
+   * key.
+   */
   operators(key: string | null): Promise<OperatorsReport>;
   setOperators(authority: HaltAuthority, key: string | null): Promise<OperatorsReport>;
 }
@@ -129,7 +142,7 @@ export interface StoredFleet {
 }
 
 export interface StoredPolicy {
-  /** In a cluster, a temporary copy. */
+  /** The policy's files. For a cluster, they are a temporary copy. */
   readonly files: PolicyFiles;
   /** Uploads the changes in `files` to the cluster. Resolves with null on success, or if there is no cluster. */
   readonly share: () => Promise<Problem | null>;

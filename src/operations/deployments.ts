@@ -13,10 +13,14 @@ import { findCluster, fleetsWithNode, type Location, openDirectory, namesRun } f
 import { Resources } from './resources.ts';
 import type { Target } from './targets.ts';
 
-const RESTART_MS = 2_000; // a reload of `skein up --watch` should not fail a request
+const RESTART_MS = 2_000; // how long to wait for a stopped fleet, so that a reload of `skein up --watch` does not fail a request
 const RECONNECT_MS = 5_000;
 
-/** Runs `use` on the deployment that `target` is in, over connections of its own. A failure of the cluster becomes a `ProblemError`. */
+/**
+ * Opens the deployment that `target` belongs to, runs `use` on it, and closes it. `target.reach` says what the command needs:
+ * only the state `directory`, a cluster's whole `database`, or one `fleet`. Without a cluster, the state directory is used. A
+ * failure of the cluster becomes a `ProblemError`, which the CLI shows to the user.
+ */
 export async function withDeployment<T>(
   location: Location,
   target: Target,
@@ -47,7 +51,10 @@ export async function withDeployment<T>(
   }
 }
 
-/** A state directory and the fleets of its cluster. Requests share their connections. */
+/**
+ * All deployments that a server covers: a state directory and the fleets of its cluster. Connections are opened on first use, and
+ * shared between requests.
+ */
 export class Deployments {
   readonly location: Location;
   readonly #home: string;
@@ -75,7 +82,7 @@ export class Deployments {
     return (await storedFleets(database)).map(({ name }) => name);
   }
 
-  /** Opens the named fleet of the cluster, or any fleet without a name. Returns null if there is none. */
+  /** Opens the named fleet of the cluster or, if no name is given, any of its fleets. Returns null if there is no such fleet. */
   async cluster(fleet?: string): Promise<PostgresDeployment | null> {
     const known = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
     if (known !== undefined) return known;
@@ -89,14 +96,17 @@ export class Deployments {
   }
 
   /**
-   * The deployment that has this fleet. A cluster takes precedence over a local store of the same name, which it may have
-   * imported.
+   * The deployment that has this fleet. A cluster takes precedence over a local store of the same name, because that store may be
+   * left over from importing the fleet into the cluster.
    */
   async forFleet(fleet?: string): Promise<Deployment> {
     return (await this.cluster(fleet)) ?? this.directory();
   }
 
-  /** Visits each fleet of the cluster and the state directory. One that fails does not keep the others from being visited. */
+  /**
+   * Calls `visit` for each fleet of the cluster and for the state directory. A failure goes to `onError`, and does not stop the
+   * other visits.
+   */
   async visit(visit: (deployment: Deployment) => Promise<void>, onError: (place: string, error: unknown) => void): Promise<void> {
     const failed = (error: unknown): never[] => (onError('the cluster', error), []);
     const fleets = await this.clusterFleets().catch(failed);
@@ -138,8 +148,8 @@ export class Deployments {
   }
 
   /**
-   * Connects to a local fleet. The connection is reused while the fleet is unchanged, so that its concurrency limit covers all
-   * requests.
+   * Connects to a local fleet. The existing connection is reused while the fleet's description is unchanged, so that the
+   * connection's concurrency limit covers all requests.
    */
   async #connectLocally(name: string, waitMs: number): Promise<FleetConnection> {
     const { connectInHome } = await import('../features/fleet/client/connection.ts');

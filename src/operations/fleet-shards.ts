@@ -41,6 +41,7 @@ export async function readFleetShards(
         const { flows, unreadable: problems } = await deployment.flows();
         const isCluster = deployment.kind === 'postgres';
         if (isCluster) unreadable.push(...problems.map((detail) => ({ path: 'the cluster', detail })));
+        // A clustered fleet is read only from the cluster, not from a local store of the same name.
         for (const { name } of flows)
           if (name === (only ?? name) && isCluster === clustered.includes(name))
             fleetShards.push(...(await readShardsInFleet(deployment, name)));
@@ -67,6 +68,8 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     const hasNode = overview.cluster?.nodes.some(
       (node) => node.state !== 'dead' && labels.every(([key, value]) => node.labels[key] === value),
     );
+    // Each rule overrides the previous ones: an open circuit breaker, an exhausted budget, the state of the whole fleet, and a
+    // halt of this shard. A shard that no live node can host is `stopped`.
     let state: FleetShardReading['state'] = breaker === undefined ? 'running' : 'degraded';
     if (budget?.exhausted === true || overview.status.budget?.exhausted === true) state = 'over budget';
     if (overview.state !== 'running' && overview.state !== 'partly halted') state = overview.state;

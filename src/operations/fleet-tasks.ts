@@ -1,6 +1,7 @@
 /**
- * Reads the tasks of a fleet's coding agents, and their tickets, from the fleet's committed state. It needs neither a running
- * node nor the repository.
+ * Reads the tasks of a fleet's coding agents from the fleet's committed state. It needs neither a running node nor the
+ * repository. A task may have a "ticket": the issue in a tracker from which `skein watch` created it. A task's "verdict" is the
+ * result of the last call to its coding agent.
  */
 import type { work } from '../core/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
@@ -13,6 +14,7 @@ import { FROM_PERSON, Work, Worked } from './watch/messages.ts';
 import { taskKey } from './watch/observation.ts';
 import type { TicketState } from './watch/ticket-state.ts';
 
+/** A ticket with its status for the console's task board (`card`) and its pull request (`pull`). */
 export interface TicketSummary extends Pick<TicketState, 'card' | 'pull'> {
   readonly id: string;
   /** Whether the ticket is neither closed nor merged. */
@@ -41,7 +43,7 @@ export interface TaskSummary {
 export interface FleetTask {
   readonly fleet: string;
   readonly agent: string;
-  /** Null for a ticket that has not started. */
+  /** The task's progress, or null for a ticket whose task has not started. */
   readonly work: TaskSummary | null;
   readonly ticket: TicketSummary | null;
 }
@@ -51,7 +53,10 @@ export interface FoundTask extends FleetTask {
   readonly stored: TaskState;
 }
 
-/** Reads one fleet repeatedly. A state can hold a whole diff, so it is loaded again only after it has changed. */
+/**
+ * Reads the tasks of one fleet repeatedly. A task's stored state can hold a whole diff, so it is loaded again only after it has
+ * changed.
+ */
 export class FleetTaskReader {
   /** Cached summaries, by agent and then by the version of the stored state. */
   readonly #summaries = new Map<string, Map<string, unknown>>();
@@ -85,7 +90,10 @@ export class FleetTaskReader {
     };
   }
 
-  /** The tickets by task key. Only the fleet of `skein watch` has tickets. */
+  /**
+   * The tickets by task key. They are the states of the agent that receives `Worked` messages, which only the fleet of
+   * `skein watch` has.
+   */
   async #tickets(stored: StoredFleet): Promise<Map<string, TicketSummary>> {
     const agent = stored.outline.agents.find(({ inputs }) => inputs?.includes(Worked.type));
     const tickets = agent === undefined ? [] : await this.#summarise(stored, agent.name, summariseTicket);
@@ -104,8 +112,9 @@ export class FleetTaskReader {
 }
 
 /**
- * Builds the message by which a person replies to or approves a task, under the fleet's budget, policy and halts. For a task with
- * a ticket, it goes through the ticket's agent, so that the ticket gets the new verdict too.
+ * Builds the message by which a person replies to or approves a task. As a message to the fleet, it is subject to the fleet's
+ * budget, policy and halts. It repeats the request fields of the task's last call (`call.terms`). If the task has a ticket, the
+ * message is a `Work` input of `skein watch`, so that the ticket gets the new verdict too.
  */
 export function buildContinuationMessage(
   { agent, work: { task }, stored: { call }, ticket }: FoundTask,

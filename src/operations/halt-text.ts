@@ -7,11 +7,15 @@ export function formatHalt({ id, scope, level, by, reason }: Record<'id' | 'scop
   return `${id}: ${displayName(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
 }
 
-/** The command that lifts a halt, or '' if it cannot be lifted. */
+/**
+ * The command that lifts a halt, or '' if it cannot be lifted. `there` is set if this machine follows another machine's halts and
+ * the halt came from there. It is the halt's id on that machine.
+ */
 export function liftCommand({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
   const { liftedBy } = HALT_MODES[level];
   if (liftedBy === null) return '';
-  if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // not an order, but a missing lease from the followed machine
+  // Nobody ordered this halt; the lease from the followed machine is missing.
+  if (!id.startsWith('halt/')) return 'skein lease follow PLACE';
   const ends =
     liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
   return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;

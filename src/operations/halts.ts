@@ -15,35 +15,36 @@ export interface OrderedHalt extends RecordedHalt {
   readonly everybody: boolean;
 }
 
-/** Receives the halts that are about to be lifted, and rejects to keep them. */
+/** Asks for confirmation before halts are lifted. If it rejects, the halts stay in force. */
 export type Confirm = (halts: readonly HaltRow[]) => Promise<void>;
 
 /**
- * Parses the target that the user named into a halt scope. No target means everything, because an emergency stop must not ask
- * questions.
+ * Parses the target that the user named into a halt scope, such as `3` into `run/3`. No target means everything, because an
+ * emergency stop must not ask questions.
  */
 export function haltScope(target: string | undefined): string {
   if (target === undefined || target === 'all') return 'global';
   const scope = storedName(target)
     .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
-    .replace(/^agent:([^/]+)\//, 'agent/$1:') // not agent/<fleet>/<name>, which a halt of an agent called <fleet> would cover
+    // Keeps a colon, because a halt of an agent called <fleet> would cover agent/<fleet>/<name>.
+    .replace(/^agent:([^/]+)\//, 'agent/$1:')
     .replace(/^host:/, 'host/');
   if (isHaltScope(scope)) return scope;
   const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
-  // Use the id, since a name may have characters that a scope cannot.
+  // Use the host's id, since its name may have characters that a scope cannot.
   if (realm !== undefined) return `host/${hostId(realm, name!)}`;
   const what = `"${target}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`;
   throw failure('usage', what, 'skein halt agent/a17');
 }
 
-/** Halts, reduces or freezes a scope, and waits up to five seconds for the acknowledgements. */
+/** Orders a halt of any level for a scope, and waits up to five seconds for the acknowledgements. */
 export async function orderHalt(deployment: Deployment, request: HaltRequest, person?: string): Promise<OrderedHalt> {
   const halt = await deployment.halts.order({ ...request, reason: request.reason.toWellFormed() }, person);
   const isReached = halt.unreached === undefined && halt.cluster?.reached !== false;
   return { ...halt, everybody: isReached && halt.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0) };
 }
 
-/** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
+/** Records one operator's confirmation to lift a halt. The halt is lifted once enough operators have confirmed. */
 export async function liftHalt(
   deployment: Deployment,
   { id, reason, ...signer }: Signer & { readonly id: string; readonly reason: string },
@@ -67,8 +68,8 @@ export async function thaw(
 }
 
 /**
- * Whether the id names a halt of the node's state directory rather than of its cluster. They are numbered independently, so this
- * throws if both have the id.
+ * Whether the id names a halt of the node's state directory rather than of its cluster. The two number their halts independently,
+ * so this throws if both have a halt with the id.
  */
 export async function isLocalHalt(deployment: Deployment, id: string): Promise<boolean> {
   const rows = deployment.kind === 'directory' ? [] : (await deployment.halts.list(true)).filter((row) => row.id === id);
@@ -94,7 +95,8 @@ export async function activeHalts(
   };
   const shared = await read('the cluster', deployments.cluster());
   const local = (await read('the halt record', Promise.resolve(deployments.directory()))) ?? [];
-  // Leave out the node's copies of the cluster's halts, and the pseudo-halt for the lease that a stopped node lacks.
+  // Leave out the node's copies of the cluster's halts, which have `there` set. Also leave out the `no-lease` row, which only
+  // says that a stopped node has no lease from the cluster.
   return shared === null ? local : [...shared, ...local.filter(({ halt }) => halt.there === undefined && halt.id !== 'no-lease')];
 }
 
@@ -108,6 +110,10 @@ export async function planHalt(deployments: Deployments, scope: string): Promise
   return { ...plans[0]!, scopes: [...new Set(plans.flatMap(({ scopes }) => scopes))].toSorted() };
 }
 
+/**
+ * Lists the deployment's halts, without those that exist only in a node's state directory. Unless `keepsLocal` is set, such halts
+ * are first copied to the cluster, and are then included.
+ */
 async function ownHalts({ halts }: Deployment, keepsLocal: boolean): Promise<readonly HaltRow[]> {
   return (await halts.list(keepsLocal)).filter(({ local }) => local !== true);
 }

@@ -26,7 +26,10 @@ export interface Pruned {
   readonly freedBytes: number;
 }
 
-/** Verifies the state directory and every fleet of its cluster. */
+/**
+ * Verifies the ledgers of the state directory and of every fleet of its cluster. The result is `incomplete` if nothing failed but
+ * something could not be checked. In a ledger's result, `sound` means that it passed.
+ */
 export async function verifyEverything(deployments: Deployments): Promise<CombinedVerification> {
   const hasLocal = ['hosts', 'runs', 'mesh', 'witness'].some((name) => existsSync(join(deployments.directory().home, name)));
   const targets = (await deployments.clusterFleets()).map((fleet): Target => ({ reach: 'fleet', subject: null, fleet }));
@@ -36,7 +39,8 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
   const request = { ledger: null, all: true, inBackground: true };
   for (const target of targets)
     try {
-      // Open new connections, because a shared link caches which regions it could reach when it first connected.
+      // Open new connections, because a shared connection remembers which of the cluster's regions it could reach when it was
+      // opened.
       // oxlint-disable-next-line no-await-in-loop -- one at a time
       const { report } = await withDeployment(deployments.location, target, (deployment) => deployment.verify(request));
       const all = report as FleetLedgers & Partial<ClusterLedgers>;
@@ -68,7 +72,7 @@ export async function pruneHistory(
   return { before, hosts, freedBytes: hosts.reduce((sum, one) => sum + one.freedBytes, 0) };
 }
 
-/** Lists all ledgers. A cluster's ledger replaces the local one that it was imported from. */
+/** Lists all ledgers. If a fleet was imported into the cluster, the cluster's ledger replaces the local one of the same name. */
 export async function listLedgers(deployments: Deployments): Promise<LedgerSource[]> {
   const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.forFleet(name)));
   const ledgers = await Promise.all([deployments.directory(), ...fleets].map((one) => one.ledgers()));
@@ -82,7 +86,10 @@ export async function requireFleet(deployment: Deployment, name: string): Promis
   return found;
 }
 
-/** The events of the input that a message belongs to, and the names of the fields that are not to be shown. */
+/**
+ * Reads the history of a message: all events that follow from the same external input. `encrypted` names the payload fields that
+ * must not be shown.
+ */
 export async function readTimeline(
   deployment: Deployment,
   fleet: string,
@@ -97,8 +104,8 @@ export async function readTimeline(
 }
 
 /**
- * Builds the proof of a message's history. Without `fleet`, exactly one fleet must have the message. `id` may also name a shard's
- * ledger, to which `period` applies.
+ * Builds a proof of a message's history from the ledgers. Without `fleet`, exactly one fleet must have the message. `id` may
+ * instead name a shard's ledger, and the proof then covers the messages that the shard sent during `period`.
  */
 export async function proveHistory(
   deployment: Deployment,

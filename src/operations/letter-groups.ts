@@ -7,14 +7,15 @@ import { errorPattern } from './error-pattern.ts';
 
 export interface LetterFilter extends MessageFilter {
   readonly fleet?: string;
-  /** The id of a group. */
+  /** Selects only the letters whose `Cause` has this id. */
   readonly cause?: string;
 }
 
+/** What a group of dead letters has in common. `id` is a hash of the place, agent, step, error class and pattern. */
 export interface Cause {
   readonly id: string;
   readonly fleet: string | null;
-  /** The fleet, or else the run or host. */
+  /** The name of the fleet, or of the run or host if the letters belong to no fleet. */
   readonly place: string;
   readonly agent: string;
   readonly step: string | null;
@@ -32,7 +33,7 @@ export interface SelectedLetter extends FoundLetter {
 export interface LetterGroup extends Cause {
   readonly count: number;
   readonly users: number;
-  /** The number that will be retried when their stopped host opens. */
+  /** The number of letters whose retry was requested while their host was stopped. They are retried when it opens. */
   readonly retryPending: number;
   readonly firstAt: number;
   readonly lastAt: number;
@@ -42,7 +43,10 @@ export interface LetterGroup extends Cause {
 
 export interface LetterPlan {
   readonly letters: readonly LetterAddress[];
-  /** The letters, grouped by what their retry does. Groups that repeat finished steps come first. */
+  /**
+   * The letters, grouped by what their retry does (`summary`). `repeats` is true if the retry may run finished steps again, and
+   * those groups come first.
+   */
   readonly effects: readonly {
     readonly place: string;
     readonly agent: string;
@@ -91,8 +95,8 @@ export function groupLetters(letters: readonly SelectedLetter[]): LetterGroup[] 
 }
 
 /**
- * Plans a bulk retry, and changes nothing. Pass the plan's `letters` to `settleLetters`, so that a message that fails in the
- * meantime is not retried without review.
+ * Plans a bulk retry, and changes nothing. Pass the plan's `letters` to `settleLetters` (in `dead-letters.ts`), so that only the
+ * letters that the user has reviewed are retried, and none that arrived since.
  */
 export async function planLetters(letters: readonly SelectedLetter[]): Promise<LetterPlan> {
   const effects = new Map<string, LetterPlan['effects'][number] & { readonly keys: string[] }>();

@@ -9,8 +9,8 @@ import { failure } from '../platform/problem.ts';
 import type { Fleet, OpenFleet } from './repo/index.ts';
 
 /**
- * Cluster settings from flags and environment variables. Without `store`, the node records in the state directory supply the
- * rest.
+ * Cluster settings from flags and environment variables. `store` is the database URL. Without it, the connection settings come
+ * from the record that a node has left in the state directory.
  */
 export type ClusterSettings = Partial<Omit<ConnectClusterOptions, 'fleet' | 'home'>>;
 
@@ -31,7 +31,10 @@ export function namesRun(word: string | null | undefined): boolean {
   return /^(?:run\/|skein\/)?[1-9]\d{0,8}$/.test(word ?? '');
 }
 
-/** Opens the halts, ledgers and runs of the state directory, which may be outside any git repository. */
+/**
+ * Opens the halts, ledgers and runs of the state directory, which may be outside any git repository. `isForRun` is true if the
+ * command names a run. `Fleet` is the earlier name of `Runs`.
+ */
 export async function openDirectory(location: Location, isForRun: boolean): Promise<Outcome<Fleet>> {
   const { cwd, env, openRepository } = location;
   if (location.hasRuns && isForRun) {
@@ -46,8 +49,8 @@ export async function openDirectory(location: Location, isForRun: boolean): Prom
 }
 
 /**
- * The cluster that the settings name, or else the one with a node in this state directory. Without `fleet`, there must be only
- * one.
+ * Returns the address of the cluster that the settings name, or else of the cluster that has a node in this state directory, or
+ * null. Without `fleet`, only one fleet may have a node here.
  */
 export function findCluster(location: Location, fleet: string | null): ConnectClusterOptions | null {
   const { cluster: given = {} } = location;

@@ -15,13 +15,19 @@ import type {
 
 /** The argument of a shard's handler. */
 export interface ShardWork {
-  /** The name under which the handler was requested. */
+  /** The name of the capability that was requested. */
   readonly capability: string;
   /** The JSON value that was passed to `need`. Validate it before use, or declare the handler with `offer`. */
   readonly input: unknown;
-  /** The entity named by the caller, or null. This shard holds an exclusive lease on it until the handler returns. */
+  /**
+   * The id that the caller passed as the `entity` option of `need`, or null. This shard holds an exclusive lease on that entity
+   * until the handler returns.
+   */
   readonly entity: string | null;
-  /** A fencing token. It grows with each reassignment of the request, or each lease on its entity. */
+  /**
+   * A fencing token. For a request with an entity, it grows with each lease on that entity. Otherwise it grows each time the
+   * request is reassigned.
+   */
   readonly fence: number;
   /** The fencing token of this shard's `role`, which grows with each takeover, or null without a role. */
   readonly roleFence: number | null;
@@ -76,7 +82,7 @@ export interface ShardOptions {
   readonly scope?: fleet.Scope;
   /** A handler for each capability. Capability names have lower-case letters, digits and `_`. */
   readonly work?: Readonly<Record<string, WorkHandler>>;
-  /** Typed handlers, each created by `offer`. With `work`, at most 32. */
+  /** Typed handlers, each created by `offer`. `work` and `offers` together may have at most 32 handlers. */
   readonly offers?: readonly Offer[];
   /** The maximum number of handlers that run at the same time. Default: 4. */
   readonly concurrency?: number;
@@ -84,15 +90,24 @@ export interface ShardOptions {
   readonly atOnce?: number;
   /** Heartbeat, lease, offer and drain times in milliseconds. */
   readonly timing?: Partial<FleetTiming>;
-  /** Autoscaling rules; the current leader's apply. `helpersMax: 0` turns autoscaling off. */
+  /**
+   * The rules for autoscaling, which starts extra shards, called helpers, for busy ones. The fleet elects one shard as its
+   * leader, and that shard's rules apply. `helpersMax: 0` turns autoscaling off.
+   */
   readonly growth?: Partial<GrowthRules>;
-  /** Starts a helper shard elsewhere. Default: `openShard(helper)` in this process. */
+  /** Called to start a helper shard somewhere else, with the helper's options. Default: `openShard(helper)` in this process. */
   readonly start?: (helper: ShardOptions) => unknown;
-  /** Set for helpers: the address of the shard that they help. */
+  /** Set in the options of a helper: the address of the shard that it helps. */
   readonly origin?: string;
-  /** Of all shards with the same role, one is active and the others are hot standbys. Such shards start no helpers. */
+  /**
+   * A name under which only one shard acts at a time. Of all shards with the same role, one is active and the others are hot
+   * standbys. A shard with a role gets no helpers.
+   */
   readonly role?: string;
-  /** The trust level and authorities that this shard grants to other shards, by their names. Others have level 1 and no authority. */
+  /**
+   * The trust level and authorities (named permissions) that this shard grants to other shards, by shard name. A shard that is
+   * not listed has level 1 and no authority.
+   */
   readonly peers?: Readonly<Record<string, PeerGrant>>;
   /** What another shard needs in order to use a capability, by capability name or contract type. Default: nothing. */
   readonly requires?: Readonly<Record<string, AccessRequirement>>;
@@ -122,7 +137,7 @@ export interface NeedOptions {
   readonly urgency?: fleet.Urgency;
   /** An entity id. Only one handler in the fleet works on an entity at a time. */
   readonly entity?: string;
-  /** Prefer shards with this scope. */
+  /** Prefer shards whose `scope` has these labels. */
   readonly scope?: fleet.Scope;
   /** The deadline in milliseconds. Default: 600,000. */
   readonly withinMs?: number;
@@ -137,8 +152,8 @@ export interface NeedOptions {
 }
 
 /**
- * Why a request has no result. After `halted`, `cancelled`, `closed` and `overloaded` the same key can be used to ask again; the other
- * outcomes are stored under the key.
+ * Why a request has no result. After `halted`, `cancelled`, `closed` and `overloaded`, a request with the same idempotency key is
+ * tried again. Any other outcome is stored under the key, and a repeated request gets the same answer.
  */
 export type NeedFailureCode = fleet.FailureCode | 'closed' | 'overloaded' | 'expired';
 
@@ -148,7 +163,7 @@ export type NeedAnswer<R = unknown> =
   /** No shard completed it. `detail` lists the shards that were tried and why they failed. */
   | { readonly ok: false; readonly code: NeedFailureCode; readonly detail: string };
 
-/** The shared state of one entity. */
+/** An entity: a record with named fields that is replicated to all shards of a fleet. `Shard.share` updates it. */
 export interface Entity {
   /** Unique within the fleet. */
   readonly id: string;
@@ -158,7 +173,10 @@ export interface Entity {
   readonly scope?: fleet.Scope;
   /** Its fields. Empty once it is deleted. */
   readonly values: Readonly<Record<string, Json>>;
-  /** Fields that were written concurrently with different values. `values` has the first; a later write resolves it. */
+  /**
+   * The fields that were written concurrently with different values, with each value and its author's address. `values` has the
+   * first of those values. A later write to the field resolves the conflict.
+   */
   readonly conflicts: Readonly<Record<string, readonly { readonly by: string; readonly value: Json }[]>>;
 }
 
@@ -166,7 +184,7 @@ export interface Entity {
 export interface ShareOptions {
   /** The type of a new entity. Default: `entity`. */
   readonly type?: string;
-  /** Labels by which shards subscribe to the entity. Default: it keeps its labels. */
+  /** Labels by which shards subscribe to the entity. Default: the labels stay unchanged. */
   readonly scope?: fleet.Scope;
 }
 
@@ -180,9 +198,9 @@ export interface EntityFilter {
 
 /** The options of `Shard.reportHealth`. */
 export interface HealthOptions {
-  /** The ids of the components that it needs. Default: it keeps its dependencies. */
+  /** The ids of the components that this component depends on. Default: the dependencies stay unchanged. */
   readonly dependsOn?: readonly string[];
-  /** Labels by which shards subscribe to it. Default: it keeps its labels. */
+  /** Labels by which shards subscribe to the component. Default: the labels stay unchanged. */
   readonly scope?: fleet.Scope;
 }
 
@@ -228,7 +246,7 @@ export interface Shard {
   subscribe(filter: EntityFilter, listener: (entity: Entity) => unknown): () => void;
   /** Shares the status of a component as an entity of type `health_node`. Throws as `share` does. */
   reportHealth(id: string, status: HealthStatus, options?: HealthOptions): Promise<void>;
-  /** The health graph as this shard knows it: every component, with the status of its dependencies rolled up. */
+  /** The health graph as this shard knows it: every component, with the worst status among itself and its dependencies. */
   health(): readonly HealthNode[];
   /** This shard's state and totals, and the shards that it can see. */
   status(): Promise<FleetView>;

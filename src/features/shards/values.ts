@@ -17,7 +17,7 @@ import {
 import { syncPath } from '../../runtime/embedded/atomic-file.ts';
 
 const FILE = /^file:(\d+-[0-9a-f]{8}-([0-9a-f]{64})\.json)$/; // no JSON text starts like this
-const KEPT_MS = 25 * 60 * 60_000; // how long a file outlives the request's deadline: longer than an idempotency key
+const KEPT_MS = 25 * 60 * 60_000; // how long a file outlives the request's deadline; longer than an idempotency key is remembered
 const SWEEP_MS = 60_000;
 
 /**
@@ -45,15 +45,15 @@ export class Values {
   readonly #isShared: boolean;
   #sweptAt = 0;
 
-  /** `isShared`: every peer reads the same state directory. */
+  /** `isShared` is true if every peer reads the same state directory. Otherwise no value can be passed as a file. */
   constructor(home: string, isShared: boolean) {
     this.#directory = join(home, 'shard-payloads');
     this.#isShared = isShared;
   }
 
   /**
-   * Returns the text to send for `json`, after making its file durable if it needs one. Rejects with `PayloadTooLargeError` or
-   * `StorageError`.
+   * Returns the text to send for `json`, after making its file durable if it needs one. `what` names the value in errors, and
+   * `withinMs` is the time until the request's deadline. Rejects with `PayloadTooLargeError` or `StorageError`.
    */
   async store(json: string, what: string, withinMs: number): Promise<string> {
     if (json.length <= fleet.VALUE_CHARS_MAX) return json;

@@ -1,7 +1,8 @@
 /**
- * The activity that runs a program's handler for one request to a shard (a long-lived worker process). If the shard has a role,
- * the handler runs only while it holds that role's lease. If the request names an entity, the handler also holds an exclusive
- * lease (a "claim") on that entity.
+ * The activity that runs a program's handler for one request to a shard (a long-lived worker process). Two leases can guard the
+ * handler. If the shard has a "role", which only one shard may hold at a time, the handler runs only while the shard holds the
+ * role's lease. If the request names an "entity", a record that is replicated among all shards, the handler also holds an
+ * exclusive lease (a "claim") on that entity.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
@@ -17,8 +18,8 @@ import type { Shard, WorkHandler } from './types.ts';
 import { toStrictJson, type Values } from './values.ts';
 
 /**
- * The longest wait for earlier handlers' updates to an entity. If their shard has died, they arrive only when it is back, and may
- * then conflict.
+ * The longest wait for the updates that earlier handlers made to an entity. If the shard that made them has died, they arrive
+ * only when it is back, and may then conflict with this handler's updates.
  */
 const REPLICATION_WAIT_MS = 3000;
 
@@ -26,7 +27,9 @@ export interface WorkContext {
   readonly shard: Shard;
   readonly handlers: ReadonlyMap<string, WorkHandler>;
   readonly activation: Activation;
+  /** This shard's copy of the replicated entities. */
   readonly state: SharedState;
+  /** Encodes and decodes inputs and results. */
   readonly values: Values;
   readonly register: Register;
   readonly leaseMs: number;
@@ -35,7 +38,10 @@ export interface WorkContext {
   readonly running: Map<string, AbortController>;
 }
 
-/** Aborts the handlers of cancelled requests with a `CancelledError`, before the host aborts them without a reason. */
+/**
+ * Called with each commit of the shard's actor, whose `DUTY_TABLE` holds the requests that the shard has accepted. Aborts the
+ * handlers of cancelled requests with a `CancelledError`, before the host aborts them without a reason.
+ */
 export function abortCancelled(writes: readonly RecordWrite[], running: WorkContext['running']): void {
   for (const { table, key, value } of writes) {
     const handler = table === fleet.DUTY_TABLE ? running.get(key) : undefined;
@@ -60,6 +66,7 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
       throw cause instanceof PayloadTooLargeError ? new MessageFailedError(cause.message, { cause }) : cause;
     });
   } catch (cause) {
+    // The shard lost its role. That is not a failure of the request.
     if (cause instanceof InterruptedError) throw cause;
     throw new ActivityError(errorMessage(cause).toWellFormed(), { retryable: !isFinal(cause), cause });
   } finally {

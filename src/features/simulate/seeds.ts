@@ -56,17 +56,22 @@ export function simulatedCode(): string {
   return hash.digest('hex').slice(0, 12);
 }
 
-/** Real cryptography for the seeds that run the real codec; without it a stand-in signs. It needs no WebAssembly. */
+/**
+ * Real cryptography, for the seeds that encode and verify real messages. A simulation without it uses fake signatures. It needs
+ * no WebAssembly.
+ */
 export async function simulationCrypto(): Promise<Crypto> {
   return (await openCrypto(['hash-wasm'])).crypto;
 }
 
+/** Derives a fleet and its faults from the request's seed, and runs it. `plant` lists bugs to inject on purpose. */
 export function simulateSeed(request: FleetRequest, trace = false, plant: FleetPlant = {}, crypto?: Crypto): SimulatedSeed {
   const options = referenceFleet.drawFleet(request);
   const result = referenceFleet.runFleet(options, plant, { trace, ...(crypto === undefined ? {} : { crypto }) });
   return { seed: request.seed, options, result };
 }
 
+/** Searches for a smaller request that still fails as `failed` did. `plant` creates the injected bugs for each run. */
 export function shrinkSeed(
   request: FleetRequest,
   failed: SimulationResult,

@@ -1,7 +1,10 @@
 /**
- * `skein backup`: writes a state directory and Skein's git refs to one archive while hosts keep running. Each ledger is a
- * consistent snapshot whose length the manifest records, and the refs are bundled afterwards. Private keys are included only if a
- * passphrase is given to encrypt them. The existing state is only read.
+ * `skein backup`: writes a state directory and Skein's git refs to one archive while hosts keep running. The existing state is
+ * only read.
+ *
+ * Each database is copied as a consistent snapshot, and the archive's manifest records the length of each ledger. The refs are
+ * packed into a git bundle after the ledgers were copied. Private keys are included only if a passphrase is given to encrypt
+ * them. If concurrent changes leave two parts inconsistent with each other, the whole backup starts again.
  */
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
@@ -30,18 +33,21 @@ import { KEY_FILE } from '../../runtime/embedded/store/encryption.ts';
 import { type BackupSite, findBackupSite } from './site.ts';
 import { verifyNamedLedger, findLedgerStores } from '../ledger/verify-all.ts';
 
+/** The names, within the archive, of the git bundle and of the encrypted private keys. */
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';
 const ENCRYPTION_KEY_FILE = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
-const TRIES_MAX = 3; // an attempt can fail because a starting run deletes old ones
+const TRIES_MAX = 3; // a try can fail because a run that starts meanwhile deletes old runs
 
 /** The manifest's description of the backup as a whole. */
 export interface BackupManifest {
   readonly schema: 'skein.backup.v1';
+  /** The version of Skein that wrote the backup. */
   readonly skein: string;
   readonly at: string;
   /** The path of the repository that was backed up. */
   readonly repository: string;
+  /** The result of verifying each copied ledger. `sound` means that it passed, and `finding` is its first problem. */
   readonly ledgers: readonly Pick<FleetLedgers['ledgers'][number], 'name' | 'sound' | 'entries' | 'finding'>[];
   /** Skein's git refs, at the commits that match these ledgers. */
   readonly refs: Readonly<Record<string, string>>;
@@ -112,6 +118,7 @@ function clearStagings(home: string): void {
   }
 }
 
+/** One item to archive: a file of the state directory, a directory of blobs, the git bundle or the encrypted keys. */
 type Step = StateFile | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
 
 class Backup {
@@ -123,12 +130,19 @@ class Backup {
   readonly #options: BackupOptions;
   readonly #ledgers: BackupManifest['ledgers'][number][] = [];
   readonly #leftOut: BackupManifest['left'][number][] = [];
-  /** The branch tips that the ledgers of live runs record. The actual branch may have advanced by the time it is read. */
+  /**
+   * For each run in progress, the branch tip that its copied store records. The real branch may have advanced by the time it is
+   * read.
+   */
   readonly #tips = new Map<string, string>();
   /** The result of `#sourceFor` for each store that was copied early, before its blobs. */
   readonly #copiedEarly = new Map<string, string | Uint8Array | null>();
-  /** The encryption key files as they were before any store was copied. If one changes, it may not decrypt its store's copy. */
+  /**
+   * The files with the keys of encrypted stores, as they were before any store was copied. A key file that has changed since may
+   * not decrypt the copy of its store.
+   */
   readonly #encryptionKeys = new Map<string, Buffer>();
+  /** The names of the ledgers that the copied witness has countersigned. */
   #witnessed: readonly string[] = [];
   /** Whether two related parts were copied at inconsistent times. */
   #isTorn = false;
@@ -147,7 +161,8 @@ class Backup {
     const { file, passphrase, version, onStep } = this.#options;
     const { home, witness } = this.#places;
     const found = listStateFiles(home);
-    // Copy the witness (which countersigns ledger sizes) first. If it were newer than a ledger, that ledger would look truncated.
+    // Copy the witness's database first. It records the size of each ledger, so if it were newer than the copy of a ledger, that
+    // ledger would look truncated.
     if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
     const { stores } = findLedgerStores(
       this.#places,
@@ -158,6 +173,8 @@ class Backup {
       if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) this.#encryptionKeys.set(path, readFileSync(join(home, path)));
     const secrets = found.filter(({ kind }) => kind === 'secret');
     const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobDirectory(path) : [])));
+    // The archive needs its parts sorted by path. `soft` files can be recreated and are left out. Private keys (`secret`) and
+    // blobs are added by steps of their own.
     const parts: readonly Step[] = [
       ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
       ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
@@ -203,7 +220,8 @@ class Backup {
   }
 
   /**
-   * Adds a store's blobs. The store sorts later in the archive but is copied first, so that all blobs it refers to are listed.
+   * Adds the blobs in `directory`. Their store comes later in the archive, but it is copied here first, so that every blob that
+   * the copy refers to exists when the directory is listed.
    */
   async #addBlobs(
     archive: ArchiveWriter,
@@ -221,7 +239,10 @@ class Backup {
       if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
   }
 
-  /** Returns the path or the bytes to archive for a part, or null to leave it out. */
+  /**
+   * Returns the path or the bytes to archive for a part, or null to leave it out. `names` maps the path of each store to the name
+   * of its ledger.
+   */
   async #sourceFor(
     path: string,
     kind: StateFile['kind'] | 'bundle',
@@ -239,7 +260,10 @@ class Backup {
     return kind === 'database' ? this.#stageOrLeaveOut(path) : (keys ?? original);
   }
 
-  /** Whether the parts are inconsistent, or the copied witness lists a run that was deleted before its ledger was copied. */
+  /**
+   * Whether the backup must start again: its parts are inconsistent, or the copied witness lists a ledger that was deleted before
+   * it could be copied.
+   */
   #isIncomplete(): boolean {
     const kept = new Set(this.#ledgers.map(({ name }) => name));
     const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
@@ -251,6 +275,7 @@ class Backup {
     return null;
   }
 
+  /** Copies a database, and the key files beside it, to the staging directory. Returns the path of the copy. */
   #stage(path: string): string {
     const to = join(this.#staged.home, path);
     mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
@@ -272,6 +297,7 @@ class Backup {
     }
   }
 
+  /** Stages a store and verifies the copy of its ledger, `name`. Returns the path of the copy, or null to leave it out. */
   #store(path: string, name: string | undefined): string | null {
     const staged = this.#stageOrLeaveOut(path);
     if (staged === null) return null;
@@ -283,6 +309,7 @@ class Backup {
       symlinkSync(join(this.#places.home, blobDirectory(path)), join(dirname(staged), 'blobs'));
     const { sound, entries, finding } = verifyNamedLedger(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
+    // The copy fails although the original passes, if the witness first saw this ledger after the witness was copied.
     if (!sound && !this.#witnessed.includes(name)) {
       const originalResult = verifyNamedLedger(this.#places, name, join(this.#places.home, path));
       this.#isTorn ||= originalResult.sound && originalResult.witnessed > 0;
@@ -294,6 +321,7 @@ class Backup {
     return staged;
   }
 
+  /** Writes Skein's refs to a git bundle and returns its path, or null if there are no refs. */
   async #bundle(): Promise<string | null> {
     if (!this.#hasGit) {
       const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
@@ -303,7 +331,7 @@ class Backup {
     mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
     const io = { exec: direct };
     this.#refs = await bundleRefs(io, this.#repository, to);
-    // Working trees share their refs, so leave out the refs of other trees' runs.
+    // All working trees of a repository share its refs, so leave out the refs of runs that belong to other working trees.
     const others = (await workingTrees(io, this.#repository))
       .filter((top) => top !== this.#repository)
       .map((top) => repositoryPlaces(top));
@@ -319,7 +347,7 @@ class Backup {
 const blobDirectory = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
-/** Reads a file, or returns null if it has been deleted. A shard deletes a payload when its request has ended. */
+/** Reads a file that may disappear at any time, such as the payload of a shard's request. Returns null if it has been deleted. */
 function readUnlessGone(file: string): Uint8Array | null {
   try {
     return readFileSync(file);

@@ -1,7 +1,8 @@
 /**
- * `skein restore`: restores a backup atomically. The archive is unpacked and verified in a staging directory beside `.skein`. The
- * commit point is one git ref (outside git, one file) that holds the plan. If the process dies after that, the next command
- * completes the restore.
+ * `skein restore`: restores a backup atomically. The archive is unpacked and verified in a staging directory beside the state
+ * directory. A `Plan` then lists what remains: setting git refs, moving the old state aside and renaming the staging directory.
+ * Storing that plan is the commit point. It is stored in one git ref or, outside a git repository, in one file. If the process
+ * dies after that, the next command completes the restore.
  *
  * Restored hosts continue under incarnation numbers that the original never reaches. They get new keys unless the original's keys
  * are restored too (design/decisions/130-restored-homes.md).
@@ -86,15 +87,24 @@ export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' 
   readonly keys: 'taken over' | 'new';
   /** Where the previous state was moved, or null if there was none. */
   readonly before: string | null;
-  /** What could not be erased again for users who were erased after the backup. Each fleet retries when it starts. */
+  /**
+   * The end-user erasures since the backup that could not be repeated on the restored data. Each fleet retries them when it
+   * starts.
+   */
   readonly unerased?: readonly string[];
 }
 
 /** The steps that remain after the commit point. */
 interface Plan {
-  /** The working tree that this plan is for. The trees of one repository share its refs. */
+  /**
+   * The root of the working tree that this plan is for. It is needed because all working trees of a repository see the ref with
+   * the plan.
+   */
   readonly top: string;
-  /** Identifies the staging directory, so that the plan is never applied to another one. */
+  /**
+   * Must equal the content of the staging directory's `RESTORE_MARKER` file, so that the plan is never applied to another
+   * directory.
+   */
   readonly id: string;
   readonly refs: Readonly<Record<string, string>>;
   /** Where to move the existing state, or null if it has nothing worth keeping. */
@@ -103,7 +113,10 @@ interface Plan {
 
 const io: GitIo = { exec: direct };
 
-/** Carries a failed outcome out of nested calls. */
+/**
+ * Carries a failed outcome out of nested calls. Its arguments are the kind of problem, the message, further details and the
+ * suggested next step.
+ */
 class Refused extends Error {
   readonly outcome: ReturnType<typeof refuse>;
 
@@ -204,6 +217,7 @@ async function commitPlan({ top, home, hasGit }: BackupSite, plan: Plan): Promis
 async function finishLocked(site: BackupSite): Promise<void> {
   const { top, home } = site;
   const staging = restoreStagingPath(home);
+  // The marker file moves with the directory, so its location shows whether the rename has happened.
   const at = [staging, home].find((directory) => existsSync(join(directory, RESTORE_MARKER)));
   if (at === undefined) return; // another process has finished it
   const hasGit = site.hasGit && !existsSync(join(at, PLAN));
@@ -214,9 +228,9 @@ async function finishLocked(site: BackupSite): Promise<void> {
   if (at === staging) {
     if (!isCommitted) return; // interrupted before the commit point
     if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
-    const before = plan.before ?? previousStatePath(site); // a program may have created state since, without finishing the restore
+    const before = plan.before ?? previousStatePath(site); // a program may have created state after the plan was made
     if (before === null) rmSync(home, { recursive: true, force: true });
-    // A new state directory may have appeared between two attempts, so `before` may already exist.
+    // An earlier try may have moved the old state to `before`, after which a program created a new state directory. Keep both.
     else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
     renameSync(staging, home);
     await syncPath(top);
@@ -288,6 +302,7 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
 function previousStatePath({ top, home }: BackupSite): string | null {
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(places.home)) return null;
+  // Whether this is a private key that the restored state does not have.
   const isLost = ({ path, kind }: StateFile): boolean => {
     const next = join(restoreStagingPath(home), path);
     return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
@@ -297,6 +312,7 @@ function previousStatePath({ top, home }: BackupSite): string | null {
   return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
 
+/** Excludes files that can be recreated (`soft`), private keys (`secret`) and the halt database. */
 const isUserData = ({ path, kind }: StateFile): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
 
 function hasNoActiveHalts(halts: Halts): boolean {
@@ -367,7 +383,7 @@ function lockStaging(staging: string, { parts }: Archive): Lock {
 class Restore {
   readonly #home: string;
   readonly #top: string;
-  /** The state directory to be replaced. `#home` is the staging directory. */
+  /** The state directory that the restore replaces. */
   readonly #target: string;
   readonly #archive: Archive;
   readonly #manifest: BackupManifest;
@@ -444,13 +460,16 @@ class Restore {
     rmSync(file, { force: true });
   }
 
-  /** Restores the original's keys if there is a passphrase. Otherwise each owner generates a new key when it is first opened. */
+  /**
+   * Restores the original's private keys if there is a passphrase. Otherwise each host and memory generates a new key when it is
+   * first opened.
+   */
   async #restoreKeys(): Promise<void> {
     const { passphrase } = this.#options;
     const own = repositoryPlaces(this.#top, process.env, this.#target).operatorSeed;
     if (passphrase === null) {
       for (const { path } of listStateFiles(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
-      // Keep the local operator key, so that it can still halt and resume.
+      // Keep this machine's operator key, so that the operator can still halt and resume.
       if (existsSync(own)) writeFileSync(join(this.#home, 'operator.seed'), readFileSync(own), { mode: 0o600 });
       return;
     }
@@ -485,9 +504,9 @@ class Restore {
   }
 
   /**
-   * Keeps the active halts across the restore. If the halt record trusts only the original's key and that key was not restored,
-   * this starts a new record and orders the same halts again. A record with named operators is kept, since their keys are still
-   * valid.
+   * Keeps the backup's active halts in force. The halt record (`halt.db`) lists the keys that may sign orders. If it trusts only
+   * the original's operator key and that key was not restored, nobody could lift a halt. This then starts a new record under the
+   * local key and orders the same halts again. A record with several operators is kept, since their keys are still valid.
    */
   #keepHalts(): void {
     const { haltRecord, operatorSeed } = repositoryPlaces(this.#top, process.env, this.#home);
@@ -499,6 +518,7 @@ class Restore {
     const held = log.inForce(null).map(({ order, level }) => ({ ...order, level }));
     const isFollowing = log.followed !== null;
     before.close();
+    // A signer with the role `HALTS_ONLY` cannot resume, so it does not count as an operator.
     if (signers.some(({ publicKey, role }) => publicKey === own.publicKey || (signers.length > 1 && role !== HALTS_ONLY))) return;
     rmSync(haltRecord);
     const register = new HaltRegister({ path: haltRecord, authority: own.alone });
@@ -508,6 +528,7 @@ class Restore {
       if (!appended.ok) throw new HaltRecordError(`${scope} cannot be halted again: ${appended.refusal.detail}`);
     };
     for (const { scope, level, reason, by } of held) halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
+    // The original obeyed another machine's halts. The new record does not, so halt everything until an operator decides.
     if (isFollowing) halt('global', 'HALTED', 'the original followed the halts of another machine: skein lease follow PLACE');
     register.close();
   }

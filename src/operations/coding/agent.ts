@@ -1,4 +1,7 @@
-/** `codingAgent`: an agent of a fleet whose handler runs one coding task for each key. */
+/**
+ * `codingAgent`: an agent of a fleet whose handler gives one coding task to a run, for each ordering key. `Workplace` is the
+ * agent's git repository on this machine, and `CodingTask` implements the handler's steps.
+ */
 import { resolve } from 'node:path';
 import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
@@ -14,8 +17,8 @@ export interface CodingAgent extends Agent {
   /** Call it with `ctx.call`. Its type is `coding.intent.<name>.v1`. */
   readonly contract: Contract<CodingRequest, CodingVerdict>;
   /**
-   * A version for each task on this machine. It differs from the last verdict's `version` once the run has changed, as by
-   * `skein reply`.
+   * Returns, by task key, the current version of each task's run on this machine. A version differs from the `version` in the
+   * task's last verdict once the run has changed, for example through `skein reply`.
    */
   versions(): Promise<ReadonlyMap<string, string>>;
 }
@@ -31,6 +34,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   const { concurrency = 4, budget, scopes = [], placement } = options;
   const settings = { ...options, repository: resolve(options.repository) };
   const contract = codingContract(name);
+  // A node has this label if it can open the repository, and the agent is placed only on such nodes.
   const label = { [`repository/${name}`]: 'present' };
   let opened: Promise<Workplace> | null = null;
   const workplace = (): Promise<Workplace> =>
@@ -41,9 +45,12 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
         throw error;
       }));
 
+  // Alternates two steps until the task has a result. `deliver` returns either that result, which has a `state`, or the budget to
+  // reserve for `work`. `work` runs one session, and returns the time to continue if it has to wait for a budget's next window.
   const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
     const { CodingTask } = await import('./task.ts');
     const task = new CodingTask(workplace, request, ctx);
+    // An internal request that reports the cost of a run which was abandoned on another node.
     if (request.lostRun !== undefined) return ctx.step('count a lost run', () => task.countLostRun(), LONG_RETRY);
     ctx.onAbort('count the cost', () => task.settle(), LONG_RETRY);
     if (request.forget === true) return ctx.step('forget', () => task.forget(), LONG_RETRY);
@@ -65,6 +72,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   const defined = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
   const ifPresent = (): Promise<Workplace | null> => workplace().catch(() => null);
   return {
+    // `metered` makes budgets limit the steps that `reserve`, instead of pausing the whole agent.
     ...metered(defined),
     contract,
     nodeLabels: async () => ((await ifPresent()) === null ? {} : label),

@@ -1,11 +1,14 @@
-/** The request and the verdict of a coding agent. */
+/**
+ * The request and the result of a coding agent: an agent of a fleet that carries out each task in a run. In this file, "verdict"
+ * means that result, the state of the task after a call.
+ */
 import { work } from '../../core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import type { TaskAttributes } from '../../features/run/index.ts';
 
 /** A call to a coding agent. */
 export interface CodingRequest {
-  /** The key of the conversation. The first call starts a run, and later ones continue it, one at a time. */
+  /** The task's key. The first call with a key starts a run, and later calls continue that run, one at a time. */
   readonly task: string;
   /** What to do, in one line of plain text. Required whenever the task starts, or has to start again. */
   readonly title?: string;
@@ -13,21 +16,27 @@ export interface CodingRequest {
   readonly text?: string;
   /** The attributes that a task file could give it, such as `{ claims: ['src/**'] }`. */
   readonly attributes?: TaskAttributes;
-  /** Continues the agent's session with at most 8,000 characters. */
+  /**
+   * A person's reply to the coding agent, of at most 8,000 characters. The agent continues its work with it. `by` names the
+   * person.
+   */
   readonly reply?: { readonly text: string; readonly by: string };
   /** Approves a held change, named by at least 7 digits of its commit. Does nothing if that change is not held. */
   readonly approve?: { readonly by: string; readonly change: string };
-  /** Fetches the base branch and merges it into the landed work. */
+  /** Fetches the base branch and merges it into the task's landed work. */
   readonly update?: true;
-  /** A branch of the remote. What people pushed there is merged, and the landed work is pushed there, never with force. */
+  /**
+   * A branch of the git remote to push the landed work to, never with force. Commits that people pushed to that branch are merged
+   * first.
+   */
   readonly branch?: string;
   /** Removes the run and everything that is kept for the key. */
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
   /**
-   * @internal Sent by a node that removes a superseded run of this task: the run's cost, and the part that is known to be
-   * counted.
+   * @internal Sent by a node that removes a run of this task which another node has replaced. `cost` is the run's total cost and
+   * `counted` is the part that the fleet is known to have charged, both in millionths of a USD.
    */
   readonly lostRun?: { readonly conversation: string; readonly id: string; readonly cost: number; readonly counted: number };
 }
@@ -38,13 +47,19 @@ export interface CodingVerdict {
   readonly state: 'landed' | 'needs-input' | 'held' | 'not-done' | 'forgotten';
   /** The number of the run in the repository of the machine that ran it. Empty once it is forgotten. */
   readonly run: string;
-  /** The newest commit that has landed, in any state; pushed if `branch` was given. Null if there is none. */
+  /**
+   * The newest commit that has landed, whatever `state` is, or null if there is none. It has been pushed if `branch` was given.
+   */
   readonly commit: string | null;
-  /** Present if it includes commits that someone else pushed to `branch`. Those were checked, but not screened. */
+  /**
+   * Present if `commit` includes commits that someone else pushed to `branch`. Those passed the checks, but were not screened.
+   */
   readonly hasPushes?: true;
   /** The commit of the change that awaits review, or null. */
   readonly heldChange: string | null;
-  /** The question, the reasons for the hold, why the task is not done, or the agent's last message. */
+  /**
+   * Depending on `state`: the agent's question, the reasons for the hold, why the task is not done, or the agent's last message.
+   */
   readonly message: string;
   /** The evidence that the landed work is complete, such as `verified by test`. Empty if nothing has landed. */
   readonly completion: string;
@@ -52,7 +67,7 @@ export interface CodingVerdict {
   readonly description: string;
   /** The cost of the task over all calls. */
   readonly costUsd: number;
-  /** What `versions` returns for the task until its run changes. */
+  /** The version of the task's run. `CodingAgent.versions` returns the same value until the run changes. */
   readonly version: string;
 }
 

@@ -9,15 +9,16 @@ import { costSoFar, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 
 /**
- * Reports each lost run's cost and removes it. Other fleets may use the repository, so only this cluster's runs are checked.
- * Throws if one could not be removed.
+ * Reports each lost run's cost to the fleet, and removes the run. `place` is the coding agent's repository on this machine. Other
+ * fleets may use the repository, so only this cluster's runs are checked. Throws if a run could not be removed.
  */
 export async function removeLostRuns(place: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
   const problems: string[] = [];
   for (const { run, task, id, cluster } of place.ownedRuns()) {
     if (cluster !== node.cluster || node.signal.aborted) continue;
     try {
-      // A run that is not the task's current one is lost: a run starts only after its id is committed, and ids are never reused.
+      // A run is lost unless the task's stored state names it as the current run. This test is safe because a run starts only
+      // after its id is committed, and ids are never reused.
       if (((await node.readState(task)) as TaskState | null)?.runId === id) continue;
       if (await reportCost(place, run, id, contract, node))
         await place.ifIdle(task, async () => {
@@ -31,8 +32,9 @@ export async function removeLostRuns(place: Workplace, contract: Contract, node:
 }
 
 /**
- * Sends the fleet the cost that it has not counted yet: an agent keeps working for a while after its node has lost the database.
- * Returns false if the run is still live or is gone.
+ * Sends the fleet the part of a run's cost that it has not charged yet. There can be such a part because an agent keeps working
+ * for a while after its node has lost the database. The run's "caller" file names its task, and has the amount already charged
+ * (`counted`). Returns false if the run is still in progress or is gone.
  */
 async function reportCost(place: Workplace, run: string, id: string, contract: Contract, node: NodeUpkeep): Promise<boolean> {
   const read = await place.runs.read(run);

@@ -11,11 +11,17 @@ export interface CodingAgentOptions extends Pick<AgentOptions<[], null>, 'budget
   readonly agent: string | readonly string[];
   /** The most that one task may cost over all its calls. */
   readonly maxCostUsd: number;
-  /** The remote to fetch from and push to; `.` is the repository itself. Default: `origin`, or none if the repository has no such remote. */
+  /**
+   * The git remote to fetch from and push to; `.` is the repository itself. Default: `origin`, or none if the repository has no
+   * such remote.
+   */
   readonly remote?: string;
-  /** The branch that tasks start from. Default: the default branch of the remote, or without one the branch that is checked out. */
+  /**
+   * The branch that tasks start from. Default: the remote's default branch or, if there is no remote, the branch that is checked
+   * out.
+   */
   readonly base?: string;
-  /** The maximum number of tasks that run at once, in a cluster on each node. Default: 4. */
+  /** The maximum number of tasks that run at once. In a cluster, the limit applies to each node. Default: 4. */
   readonly concurrency?: number;
   /** Overrides what `skein.yaml` says, such as `{ attemptsMax: 2 }`. */
   readonly request?: Partial<RunRequest>;
@@ -32,7 +38,7 @@ export const RULES: OptionRules<CodingAgentOptions> = {
   base: aWord,
   request: is.object,
   gitEnvironment: is.function,
-  // Checked by `agent`.
+  // These are passed on to the function `agent`, which validates them.
   concurrency: is.anything,
   budget: is.anything,
   scopes: is.anything,

@@ -1,4 +1,7 @@
-/** Fetches and pushes for a coding agent. A fetch writes objects and no ref, so concurrent tasks share no lock. */
+/**
+ * Fetches from and pushes to the git remote of a coding agent. A fetch writes objects but no ref, so concurrent tasks do not
+ * compete for ref locks.
+ */
 import { NonRetryableError } from '../../features/flow/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
 import type { CodingAgentOptions } from './options.ts';
@@ -57,6 +60,7 @@ export class Remote {
     await this.#network([...PUSH, this.#name, `${commit}:refs/heads/${branch}`], signal);
   }
 
+  /** Deletes a branch of the remote, but only if it is still at `commit`. */
   async delete(branch: string, commit: string, signal: AbortSignal): Promise<void> {
     await this.#network(
       [...PUSH, `--force-with-lease=refs/heads/${branch}:${commit}`, this.#name, `:refs/heads/${branch}`],
@@ -80,8 +84,8 @@ export class Remote {
   }
 
   /**
-   * Checks that the remote exists and the branch name is valid. Spawning git is slow in a large process, so known results are
-   * reused.
+   * Checks that the remote exists and the branch name is valid. Starting git is slow in a large process, so this is skipped if
+   * the remote was found before and the name is obviously valid.
    */
   async #check(branch: string | undefined): Promise<void> {
     if (this.#isKnown && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
@@ -92,6 +96,7 @@ export class Remote {
       throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
   }
 
+  /** Looks up `ref` on the remote, and fetches its commit unless that is already here. Returns null if there is no such ref. */
   async #tip(remote: string, ref: string, signal: AbortSignal): Promise<Tip | null> {
     const lines = (await this.#network(['ls-remote', '--symref', remote, ref], signal)).split('\n');
     const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
@@ -107,6 +112,7 @@ export class Remote {
     return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
   }
 
+  /** Runs a git command that contacts the remote, and returns its output. Credentials in URLs are removed from an error. */
   async #network(args: readonly string[], signal: AbortSignal): Promise<string> {
     const { ok, out, errors } = await this.#git(args, await this.#options.gitEnvironment?.(), signal);
     if (ok) return out;

@@ -14,7 +14,10 @@ export interface StoredChange {
   readonly files: readonly (ChangedFile & { readonly diff: FilePatch })[] | null;
 }
 
-/** Reads the change that is held for review, or else the latest change that is not a merge. */
+/**
+ * Reads a run's change that is held for review, or else its latest change that is not a merge. Patches beyond `CHARS_MAX` are
+ * omitted.
+ */
 export async function readChange(repository: string, { tasks }: RunView): Promise<StoredChange | undefined> {
   const held = tasks.findLast(({ state }) => state === 'held');
   const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));

@@ -1,6 +1,9 @@
 /**
- * The state that a fleet stores for one task of a coding agent. It is committed together with each cost, so a cost counts once
- * however often a step repeats. It also has everything that another node needs to restart the task in a new run.
+ * The state that a fleet stores for one task of a coding agent. The task is carried out by a run on one machine, and starts again
+ * in a new run if that machine is lost. This state has everything that another node needs for that.
+ *
+ * A cost is "counted" once it has been charged to the fleet's budget. The state is committed together with each charge, so a
+ * cost is counted once however often a step repeats. Costs are in millionths of a USD.
  */
 import type { Spend } from '../../features/flow/index.ts';
 import { type RunView, spentBy } from '../../features/run/index.ts';
@@ -16,43 +19,49 @@ export interface Remark {
 }
 
 export interface TaskState {
-  /** Identifies the task until it is forgotten. */
+  /** A unique id of the task. It stays the same across runs, until a `forget` request deletes the task. */
   readonly conversation: string;
   /** Identifies the current run across machines, unlike the run's number. Null before the first run. */
   readonly runId: string | null;
-  /** The usage that the fleet has counted, by run id. Cost is in millionths of a USD. */
+  /** The usage that has been charged to the fleet, by run id. */
   readonly counted: Readonly<Record<string, { readonly cost: number; readonly tokens: number }>>;
-  /** The cost of the current run, including its running agent. It is counted if the run is lost. */
+  /** The cost of the current run so far, including its agent's unfinished attempt. This amount is charged if the run is lost. */
   readonly running: number;
-  /** The conversation before the current run. `recent` is the conversation within it. */
+  /** The conversation before the current run. `recent` is the conversation within the current run. */
   readonly earlier: readonly Remark[];
   readonly recent: readonly Remark[];
-  /** The attempts of the current run that are already recorded in the fleet's ledger. */
+  /** The keys of the current run's attempts that are already recorded in the fleet's ledger. */
   readonly noted: readonly string[];
-  /** The most recent merges that were requested of the current run. */
+  /** The ids of the most recent merges that were requested of the current run, so that none is requested twice. */
   readonly merges: readonly string[];
-  /** The latest message that approved a change, and the task's step at the time. */
+  /** The id of the latest message that approved a change, and the value of the `step` counter of the run's task at that time. */
   readonly approval?: { readonly message: string; readonly step: number };
-  /** The newest commit that a branch of the remote is known to have. */
+  /** The branch that the work was last pushed to, and the commit that was pushed. */
   readonly pushed?: { readonly branch: string; readonly commit: string };
   /** Whether the task has merged commits that someone else pushed. */
   readonly hasPushes?: true;
   /** Whether the current run started from work that was pushed earlier. */
   readonly isContinued?: boolean;
-  /** A commit that landed in an earlier run. The current run started from it only to merge other commits into it. */
+  /**
+   * Set if the current run exists only to merge other commits into work that landed in an earlier run. It is the commit of that
+   * work.
+   */
   readonly mergesInto?: string | undefined;
   /** Whether the run has stopped because too little was left in a budget's window. */
   readonly awaitsBudget?: boolean;
-  /** The latest call that started an agent or reached a new verdict. A person's reply repeats its terms, for the same end user. */
+  /**
+   * The latest call that started an agent or reached a new verdict. When a person replies to the task, the reply is sent with the
+   * same request fields (`terms`) and for the same end user.
+   */
   readonly call?: {
     readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'branch'>;
     readonly user?: string;
     readonly correlation: string;
     readonly at: number;
   };
-  /** Stored with the verdict, and dropped when work continues. */
+  /** The change to show for review. It is stored with the verdict, and dropped when work continues. */
   readonly change?: StoredChange | undefined;
-  /** Null while the task is being worked on. */
+  /** The result that the last call returned, or null while the task is being worked on. */
   readonly verdict: CodingVerdict | null;
 }
 
@@ -81,7 +90,10 @@ export function withCost(state: TaskState, runId: string, cost: number, view?: R
   };
 }
 
-/** The minimum cost of a run if its agent is interrupted now. An attempt that has reported no cost is charged its flat price. */
+/**
+ * The minimum cost of a run if its agent is interrupted now. A running attempt that has not reported a cost yet is charged its
+ * agent's fixed price per attempt.
+ */
 export function costSoFar(view: RunView): number {
   const unreported = view.tasks.filter(({ state, metered }) => state === 'working' && metered?.cost == null);
   const attemptPrice = (agent: string): number => view.run.spec.agents.find(({ name }) => name === agent)?.attemptPrice ?? 0;
@@ -89,7 +101,7 @@ export function costSoFar(view: RunView): number {
 }
 
 export function collectRemarks({ tasks }: RunView): Remark[] {
-  // Deduplicate, because a follow-up task inherits the messages before it.
+  // Deduplicate, because a follow-up task in the run has copies of the earlier task's messages.
   const all = new Map(tasks.flatMap(({ messages = [] }) => messages).map((one) => [one.id ?? `${one.at} ${one.fence}`, one]));
   return [...all.values()].map(({ id, from, by, text }) => ({
     ...(id && { id }),
@@ -98,7 +110,7 @@ export function collectRemarks({ tasks }: RunView): Remark[] {
   }));
 }
 
-/** The state in which a task starts a new run. What the previous run's agent had spent is counted. */
+/** Returns the state with which a task starts a new run. The previous run's cost (`running`) is counted first. */
 export function withNewRun(state: TaskState, runId: string): TaskState {
   const { counted, earlier, recent, conversation, pushed, hasPushes, call } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
@@ -128,7 +140,7 @@ export function taskText({ text = '' }: CodingRequest, remarks: readonly Remark[
       ...parts.slice(omitted),
     ];
     const whole = sections.filter((part) => part !== '').join('\n\n');
-    // A text that is too long even with the last message alone is refused when the run is prepared.
+    // Always keep the last message. If the text is still too long, it is refused later, when the run is prepared.
     if (whole.length <= TEXT_CHARS_MAX || omitted >= parts.length - 1) return whole;
   }
 }

@@ -1,7 +1,16 @@
 /**
- * The durable steps of one call to a coding agent, which drives a task's run in a local repository. Each step inspects the run
- * and the git remote to see what is left to do, so it can be repeated after a failure at any point, also on another node. A plain
- * error is retried with backoff; a `NonRetryableError` is not.
+ * The durable steps of one call to a coding agent: an agent of a fleet that carries out a task by driving a run in a local
+ * repository (the `Workplace`). The handler alternates `deliver` and `work` until there is a "verdict", which here means the
+ * call's result.
+ *
+ * Each step inspects the run and the git remote to see what is left to do, so it can be repeated after a failure at any point,
+ * also on another node. A plain error is retried with backoff; a `NonRetryableError` is not. `orRetry` and `orFail` unwrap an
+ * outcome, and throw the first and the second kind of error.
+ *
+ * `#state` is what the fleet stores for the task (see `task-state.ts`). To "count" a cost is to charge it to the fleet's
+ * budget: `Meter.checkpoint` commits the state, the charge and ledger notes together. Costs are in millionths of a USD, except
+ * in fields named `usd` or `costUsd`. A run's "caller" file links the run to this task. A parameter named `pushed` is the
+ * newest commit of the request's `branch` on the remote, or null.
  */
 import { randomUUID } from 'node:crypto';
 import { work } from '../../core/contracts/index.ts';
@@ -35,6 +44,7 @@ import { formatProblem, orFail, orRetry, type Workplace } from './workplace.ts';
 const MERGES_KEPT = 16;
 const KILL_MS = 3000;
 
+/** The task's run on this machine: its number, its records, and a `version` that changes whenever the run does. */
 interface CurrentRun {
   readonly run: string;
   readonly view: RunView;
@@ -66,8 +76,8 @@ export class CodingTask {
   }
 
   /**
-   * Returns the verdict if no work is due, pushing the result if requested. Otherwise returns the amount to reserve for `work`.
-   * Starts no agent.
+   * Returns the verdict if no work is due, after pushing the result if the request names a branch. Otherwise returns the amount
+   * to reserve for `work`. Starts no agent.
    */
   deliver(): Promise<CodingVerdict | { readonly usd: number }> {
     return this.#step(async () => {
@@ -84,8 +94,8 @@ export class CodingTask {
   }
 
   /**
-   * Runs one session within the step's reservation. Returns the time to continue if a budget's window had too little left,
-   * otherwise null.
+   * Runs one session of the run, spending at most what the step has reserved. If the session ran out of money because a budget's
+   * current window had too little left, returns the time at which that window ends. Otherwise returns null.
    */
   work(): Promise<number | null> {
     return this.#step(async () => {
@@ -102,8 +112,11 @@ export class CodingTask {
       if (live === null) return null;
       const view = await this.#follow(live);
       const { reason, detail } = view.run;
+      // A new run that exists only for a merge was stopped on purpose by `#start`.
       if (found === null && this.#state.mergesInto !== undefined) return null;
       if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
+      // Waiting for the next window helps only if this session got something done, or if the next window can grant more.
+      // `isWhole` means that the budget was entirely unused, so it cannot.
       const mayProgress = totalCost(this.#state) > before || (reason === 'budget' && reserved?.isWhole === false);
       const isShort = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
       if (!isShort || reserved?.renewsAt == null) return null;
@@ -119,6 +132,9 @@ export class CodingTask {
     });
   }
 
+  /**
+   * Removes the task's runs and stored state. On request it also deletes the remote branch, unless someone else has pushed to it.
+   */
   forget(): Promise<CodingVerdict> {
     return this.#step(async () => {
       const { remote } = this.#workplace;
@@ -139,7 +155,10 @@ export class CodingTask {
     });
   }
 
-  /** Counts what a run on another node has cost beyond its last checkpoint, also if the task was forgotten since. */
+  /**
+   * Counts the part of a lost run's cost that was not counted yet. A lost run is one that stayed on another node when the task
+   * started again elsewhere. This also works if the task was forgotten since, in which case `conversation` differs.
+   */
   async countLostRun(): Promise<CodingVerdict> {
     const { conversation, id, cost, counted } = this.#request.lostRun!;
     const notes = [{ note: `a run that was left on another node has cost ${formatDollars(cost)}` }];
@@ -152,6 +171,7 @@ export class CodingTask {
     return emptyVerdict(cost);
   }
 
+  /** Runs the body of a step, after any earlier step of the same task has ended. */
   async #step<T>(body: () => Promise<T>): Promise<T> {
     const { signal, runtime } = this.#ctx;
     if (!this.#meter.isReal)
@@ -185,10 +205,14 @@ export class CodingTask {
     return found;
   }
 
-  /** Reads a run and counts its cost. Returns null if the run has no record. */
+  /**
+   * Reads the run with the number `run` and the unique id `id`, and counts its cost. Returns null if the run never got to store
+   * its records.
+   */
   async #readAndCount(run: string, id: string): Promise<RunView | null> {
     const read = await this.#runs.read(run);
-    // A crash can also leave a store without its tables.
+    // A crash can also leave a store without its tables. Such a run has no `calls` in its caller file, because it never started
+    // working.
     if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#workplace.places, run)?.calls === undefined))
       return null;
     const { view, state } = orFail(read);
@@ -215,7 +239,10 @@ export class CodingTask {
     return branch === undefined ? null : this.#workplace.remote.pushed(branch, this.#signal);
   }
 
-  /** Returns the next session that the call needs (a merge, a reply, a resume or a new run), or null if there is none. */
+  /**
+   * Returns the next session that the call needs, or null if there is none. Without a run on this machine, that is a new run.
+   * Otherwise the order is: continue an interrupted run, merge what others pushed, merge the base branch, and send the reply.
+   */
   async #nextSession(found: CurrentRun | null, pushed: string | null): Promise<Session | null> {
     if (found === null) return this.#restart(pushed);
     const { reply, update } = this.#request;
@@ -231,6 +258,7 @@ export class CodingTask {
     const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
     const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
     const isStopped = isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view));
+    // The run exists only for a merge, which was not requested yet. Its task is already done, so do not resume it.
     const isDone = mergesInto !== undefined && view.tasks[0]!.attempts.length === 0 && view.tasks[0]!.merge === undefined;
     if (isStopped && !isDone) return isUnsent ? send : resume;
     const merge = async (name: string, commit: string): Promise<Session | null> =>
@@ -259,6 +287,7 @@ export class CodingTask {
     const { verdict, recent } = this.#state;
     const { remote } = this.#workplace;
     const commit = verdict?.commit ?? null;
+    // The work that landed earlier is not on the remote branch, so it has to be done again.
     const isLost = branch !== undefined && commit !== null && (pushed === null || !(await remote.contains(pushed, commit)));
     const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
     const needsRun = this.#hasUnsentReply() || isLost || isApproved;
@@ -268,6 +297,7 @@ export class CodingTask {
       if (isCurrent || verdict.state !== 'landed') return null;
     }
     if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
+    // If the landed work only needs other commits merged into it, the new run starts from its commit (`mergesInto`).
     const landed = verdict === null ? (recent.length === 0 ? this.#state.mergesInto : undefined) : commit!;
     const mergesInto = needsRun || pushed === null ? undefined : landed;
     const notes =
@@ -278,6 +308,10 @@ export class CodingTask {
     return (limits) => this.#start(title, state, notes, pushed, limits.costMax);
   }
 
+  /**
+   * Starts a new run with the state `fresh`. The run starts from `mergesInto`, or else from work that was pushed to the request's
+   * branch, or else from the base branch.
+   */
   async #start(
     title: string,
     fresh: TaskState,
@@ -313,7 +347,7 @@ export class CodingTask {
       run,
       await this.#runs.merge(run, commit, { ...options, by: this.#workplace.name }),
     );
-    // If the process crashes before this is stored, the run recognizes the repeated merge by its id.
+    // If the process crashes before this is stored, the merge is requested again, and the run recognizes the duplicate by its id.
     const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
     if (resumed === null) await this.#save(state);
     else this.#state = state; // saved by `#follow`, which must attach to the session without delay
@@ -327,7 +361,8 @@ export class CodingTask {
     if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
       return false;
     const [{ approval }, { id: message }] = [this.#state, this.#ctx.message];
-    // The same change may be held again for new reasons, which this approval does not cover.
+    // The task's `step` has advanced since this message approved it, so the same change is held again for new reasons. This
+    // approval does not cover those.
     if (approval?.message === message && approval.step !== task.step) return false;
     await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null, change: undefined });
     noteCall(this.#workplace.places, run, message);
@@ -370,6 +405,7 @@ export class CodingTask {
     return view;
   }
 
+  /** Waits for `working`, and calls `stop` if the step is aborted meanwhile. */
   async #stoppable<T>(stop: () => unknown, working: Promise<T>): Promise<T> {
     const signal = this.#signal;
     if (signal.aborted) stop();
@@ -385,7 +421,8 @@ export class CodingTask {
     const outcome = buildVerdict(view);
     let commit = landed > 0 || this.#state.isContinued === true ? tip : null;
     if (branch !== undefined && commit !== null && pushed !== null && !(await remote.contains(tip, pushed))) {
-      // The merge of the commits that others pushed has not landed, and the verdict says why.
+      // Others have pushed commits that the run has not merged yet, so push nothing. The verdict says why the merge has not
+      // landed.
       commit = this.#state.pushed?.commit ?? null;
       if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
     } else if (branch !== undefined && commit !== null) {
@@ -416,7 +453,10 @@ export class CodingTask {
     return verdict;
   }
 
-  /** The terms and the end user of this call, stored so that a person's later reply can repeat them. */
+  /**
+   * The request fields (`terms`) and the end user of this call. They are stored so that a person's later reply can be sent with
+   * the same values.
+   */
   #callRecord(): NonNullable<TaskState['call']> {
     const { task, title, text, attributes, branch } = { ...this.#state.call?.terms, ...this.#request };
     const { correlation, user = this.#state.call?.user } = this.#ctx.message;
@@ -431,8 +471,8 @@ export class CodingTask {
   }
 
   /**
-   * Unwraps a run's answer. A halt, a daily budget, a full disk or another process is temporary and is retried; any other refusal
-   * is final.
+   * Unwraps the outcome of a request to a run. The problem kinds `policy` and `missing` cover temporary causes (a halt, a daily
+   * budget, a full disk or another process), and are retried. Any other refusal is final, and the run's cost is counted first.
    */
   async #unwrapOrRetry<T>(run: string, outcome: Outcome<T>): Promise<T> {
     if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') return orRetry(outcome);
@@ -440,6 +480,7 @@ export class CodingTask {
     return orFail(outcome);
   }
 
+  /** Stores the current run's cost and conversation, and writes a ledger note for each attempt that has none yet. */
   async #record(view: RunView, cost: number): Promise<void> {
     const { runId, noted } = this.#state;
     const fresh = [...attemptNotes(view)].filter(([key]) => !noted.includes(key));
@@ -459,8 +500,8 @@ export class CodingTask {
 
   async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
     if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.#state)) return;
-    // A failed checkpoint may still have been stored, so chain them: after a failure, no later one runs and counts the same cost
-    // again.
+    // A checkpoint that failed may still have been stored. Chaining the checkpoints means that none runs after a failure, so the
+    // same cost is never counted twice.
     await (this.#saving = this.#saving.then(() => this.#meter.checkpoint(state, spendBetween(this.#state, state), notes)));
     this.#state = state;
   }

@@ -1,11 +1,18 @@
-/** What the records of a task's run mean to its caller: whether it has ended, its verdict, and its attempts as ledger entries. */
+/**
+ * Interprets the records of the run that carries out a coding agent's task: whether the run has ended, the result for the caller
+ * (its "verdict"), and its attempts as ledger notes. Costs are in millionths of a USD.
+ */
 import type { work } from '../../core/contracts/index.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
 
+/** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);
-/** `review`: a run that was opened for an approval starts no agent, even if the change then needs one. */
+/**
+ * The reasons for which a run stops before its work is done. `review` is one because a run that was opened only for an approval
+ * starts no agent, even if the change then needs one.
+ */
 const INTERRUPTIONS: ReadonlySet<work.RunRecord['reason']> = new Set(['killed', 'drained', 'review']);
 const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 
@@ -28,7 +35,8 @@ export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'cos
   const { run, tasks } = view;
   const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
-  // A merge shows nothing about whether the task is complete.
+  // Take the evidence of completion from the last landed task that is not a merge, because a merge does not show that the work is
+  // complete.
   const landed = tasks.filter((one) => one.state === 'landed');
   const last = landed.findLast(({ merge }) => merge === undefined) ?? landed.at(-1);
   const common = {
@@ -37,6 +45,7 @@ export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'cos
     completion: last === undefined ? '' : completionText(last.verdicts, last.verifiedBy ?? [], last.newTests),
     description: pullRequestText(view).body,
   };
+  // An attempt's `said` is its agent's final message.
   const lastMessage = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
   if (state === 'landed') return { ...common, state, message: lastMessage };
   if (state === 'needs-input')
@@ -50,8 +59,8 @@ export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'cos
 }
 
 /**
- * One ledger note for each running or finished attempt, keyed by task, attempt and outcome. The notes contain no text from a
- * person or an agent.
+ * One ledger note for each running or finished attempt, keyed by task, attempt number (`fence`) and outcome. The notes contain no
+ * text from a person or an agent.
  */
 export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
   const notes = new Map<string, string>();

@@ -1,4 +1,7 @@
-/** The repository of a coding agent on this machine: its configuration, and the runs that belong to the agent's tasks. */
+/**
+ * The repository of a coding agent on this machine: its configuration, and the runs that belong to the agent's tasks. A run's
+ * "caller" (`RunCaller`) is a file in the run's directory that names the agent and the task for which the run was started.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.ts';
@@ -19,12 +22,15 @@ export class Workplace {
   readonly remote: Remote;
   readonly #options: CodingAgentOptions;
   /**
-   * A cache of each run's caller. A run number is reused after its run is dropped, so an entry is valid for one store version
-   * only.
+   * Each run's caller, cached by run number. A number is reused after its run is dropped, so an entry is valid only while the
+   * run's store has the same `version`.
    */
   #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
   /** For each task, a promise that resolves when its latest step has ended. */
   readonly #lastSteps = new Map<string, Promise<unknown>>();
+  /**
+   * For each running fleet (`AgentRuntime`), a controller that aborts when it closes, and the steps that its closing waits for.
+   */
   readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
   static async open(name: string, options: CodingAgentOptions): Promise<Workplace> {
@@ -73,7 +79,7 @@ export class Workplace {
     return this.#enqueue(task, () => step(closed.signal), steps);
   }
 
-  /** Runs `work` between the steps of a task, or not at all if one is running. */
+  /** Runs `work` unless a step of the task is running or queued. Later steps wait for it. */
   async ifIdle(task: string, work: () => Promise<void>): Promise<void> {
     if (!this.#lastSteps.has(task)) await this.#enqueue(task, work, new Set());
   }
@@ -96,7 +102,7 @@ export class Workplace {
     return result;
   }
 
-  /** The runs of one task's conversation, oldest first. */
+  /** The runs of one task, oldest first. `conversation` is the task's unique id. */
   runsForConversation(conversation: string): (RunCaller & { readonly run: string })[] {
     return this.ownedRuns().filter((caller) => caller.conversation === conversation);
   }

@@ -12,6 +12,11 @@ import { hostStore } from '../ledger/verify-all.ts';
 import { chosenRun } from '../run-names.ts';
 import type { Directory } from './directory.ts';
 
+/**
+ * Reads the dead letters that the query selects. If `isWord` is true, `host` is a name that the user typed, and its store is
+ * returned as `main`. Otherwise `host` is an exact name. A null `host` selects every host and the newest run. The old stores of
+ * fleets that have `moved` to a cluster are skipped.
+ */
 export async function openLetters(directory: Directory, { host, isWord }: LetterQuery): Promise<LetterStores> {
   const { home, moved } = directory;
   const listed = listHosts(home);
@@ -31,7 +36,10 @@ export async function openLetters(directory: Directory, { host, isWord }: Letter
   return { place: home, main, hosts, unreadable };
 }
 
-/** Opens the dead letters of the run or host that the user named, or else of the newest run. */
+/**
+ * Opens the dead letters of the run or host that the user named, or else of the newest run. Returns null if nothing was named and
+ * there are hosts but no runs.
+ */
 async function openMain(
   directory: Directory,
   word: string | null,

@@ -48,7 +48,7 @@ export function directoryDeployment(
       return unwrap(await backUp((await openRuns()).repository, { ...options, home }));
     },
     async restore(options) {
-      // A restore replaces the directory, so refuse one that has other files and is not a state directory.
+      // A restore replaces the whole directory, so refuse a directory that is not empty and is not a state directory.
       const isUsed = existsSync(home) && statSync(home).isDirectory() && readdirSync(home).length > 0;
       const existing = isUsed ? locateHome({ ...location, create: false }) : null;
       if (existing?.ok === false)
@@ -56,6 +56,7 @@ export function directoryDeployment(
       const { restore } = await import('../backup/restore.ts');
       const restored = unwrap(await restore(dirname(home), { ...options, home }));
       const fleets = restored.ledgers.flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? []);
+      // End users whose data was erased after the backup must be erased again in the restored fleets.
       const unerased = fleets.length === 0 ? [] : await (await import('../users.ts')).repeatErasuresIn(home, fleets);
       return unerased.length === 0 ? restored : { ...restored, unerased };
     },

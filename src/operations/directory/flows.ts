@@ -13,6 +13,10 @@ export function openFlows(home: string): Flows {
   return { ...readFlows(home), decide: (...what) => decideEdition(home, ...what) };
 }
 
+/**
+ * Opens the ledgers of the fleet or flow named `subject`, or of all if it is null. Returns null if `subject` names no host and
+ * the caller should look among the runs instead: if there are runs, or no flows.
+ */
 export async function openLogs({ home, runs }: Directory, subject: string | null): Promise<FlowLogs | null> {
   const { hosts } = listHosts(home);
   const all = hosts.filter(({ realm }) => realm === 'flow');

@@ -38,7 +38,8 @@ export function directoryHalts(directory: Directory): HaltControl {
 }
 
 /**
- * Clears the report's `unknown` warning if the scope names an agent of a stopped flow, because the halt keeps it from starting.
+ * A halt report has the warning `unknown` if its scope matched nothing that runs. This clears the warning if the scope names an
+ * agent of a stopped flow, because the halt keeps that agent from starting.
  */
 async function withStoppedAgents(report: HaltReport, home: string): Promise<HaltReport> {
   const { unknown, ...matched } = report;
@@ -51,8 +52,8 @@ async function withStoppedAgents(report: HaltReport, home: string): Promise<Halt
 }
 
 /**
- * Reports the repository's own state directory as unreached if `SKEIN_HOME` or a nearer `.skein` hides it and something is
- * running there.
+ * A global halt covers only one state directory. If `SKEIN_HOME` or a nearer `.skein` was used instead of the enclosing
+ * repository's `.skein`, and something is running in the latter, this adds it to the report as `unreached`.
  */
 function withEnclosingRuns(report: HaltReport, { home, location }: Directory): HaltReport {
   if (!location.hasRuns || report.scope !== 'global') return report;
@@ -63,6 +64,7 @@ function withEnclosingRuns(report: HaltReport, { home, location }: Directory): H
   return isHomeBusy(other) ? { ...report, unreached: [...(report.unreached ?? []), other] } : report;
 }
 
+/** Reports the running processes that a halt of `scope` would reach, the scopes to suggest, and what a resume would require. */
 async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   const halts = haltsIn(home);
   const running = halts

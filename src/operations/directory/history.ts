@@ -16,6 +16,10 @@ import type { Directory } from './directory.ts';
 /** Matches the names of ledgers that do not belong to a run, as `skein verify --all` prints them. */
 const NOT_A_RUN = /^(?:policy$|host\/|mesh\/)/;
 
+/**
+ * Verifies one ledger: the named one, or else the newest run's. Verifies all ledgers if `all` is set, or if there are hosts but
+ * no runs and no ledger is named. `against` is a saved checkpoint, and `keys` has trusted public keys.
+ */
 export async function verify(directory: Directory, request: VerifyRequest): Promise<Verification> {
   const { ledger, all = false, against = null, keys = null } = request;
   const [{ home }, runs] = [directory, await directory.runs()];
@@ -36,8 +40,9 @@ export async function prove(directory: Directory, ledger: string | null, index: 
 }
 
 /**
- * Explains a halt, a task or a message. If no run is named, `subject` is tried as a task of the newest run, and then as an
- * idempotency key.
+ * Explains a halt, a task or a message. A halt id or a message id is looked up across all hosts. Any other `subject` is looked up
+ * in the run `named`. If no run is named, it is tried as a task of the newest run, and then as an idempotency key across all
+ * hosts.
  */
 export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
   const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
@@ -55,6 +60,7 @@ export async function explain(runs: Fleet, subject: string, named: string | null
   return { ...unwrap(runExplanation), run };
 }
 
+/** Resolves what the user typed to a run number or a ledger name. A plain name that is not a run is taken as a fleet's name. */
 async function resolveLedgerName(runs: Fleet, word: string | null): Promise<string> {
   const name = word === null ? null : storedName(word);
   if (name !== null && NOT_A_RUN.test(name)) return name;

@@ -11,6 +11,7 @@ import type { Directory } from './directory.ts';
 
 const NO_HOSTS: ReturnType<typeof listHosts> = { hosts: [], unreadable: [] };
 
+/** Reads the status of the run or host that `subject` names. Without a subject, it reads the newest run and all hosts. */
 export async function readStatus(directory: Directory, subject: string | null): Promise<DirectoryStatus> {
   const [{ home }, runs] = [directory, await directory.runs()];
   const chosen = await chosenRun(runs, subject);
@@ -40,7 +41,10 @@ export async function readHealth(home: string): Promise<Health> {
   };
 }
 
-/** The Prometheus samples of a run, and those of each host with a `host` label. */
+/**
+ * Returns metrics in the Prometheus text format for the run or host that `subject` names, or else for the newest run and all
+ * hosts. A host's samples get a `host` label.
+ */
 export async function readMetrics(directory: Directory, subject: string | null): Promise<Metrics> {
   const [{ home }, runs] = [directory, await directory.runs()];
   const chosen = await chosenRun(runs, subject);
@@ -53,7 +57,7 @@ export async function readMetrics(directory: Directory, subject: string | null):
   return { run, hosts: hosts.map(({ label }) => label), text: formatSamples([...sampleLines(text), ...samples.flat()]) };
 }
 
-/** `skein_host_up` is 0 for a host that does not answer or has failed. */
+/** Returns one host's samples. `skein_host_up` is 0 if the host does not answer or has failed. */
 async function hostSamples(host: StoredHost): Promise<string[]> {
   const health = await fetchHostHealth(host);
   const label = `host="${host.label.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;

@@ -20,8 +20,10 @@ import { NOTHING_PRUNED, type PrunedHost, type PruneOptions } from './prune.ts';
 export interface Cluster extends CipherSource {
   readonly database: Database;
   readonly fleet: { readonly name: string };
+  /** The databases of the cluster's regions that could be reached, and the regions that could not (`unreached`). */
   stores(): Promise<FleetStores>;
   nodes(): Promise<readonly { readonly name: string; readonly state: string }[]>;
+  /** For each partition (`host`), the node that holds it, or null. */
   owners(): Promise<readonly { readonly host: string; readonly node: string | null }[]>;
   ask(
     target: { readonly node: string } | { readonly host: string },
@@ -31,8 +33,8 @@ export interface Cluster extends CipherSource {
 }
 
 /**
- * The ledger heads of all reachable partitions, or of the one with this name: `fleet/shop/3` or `shop/3`. The bare fleet name
- * means all.
+ * Returns a "head" for each reachable partition: its name, its database and the length of its ledger. `name` selects one
+ * partition, as `fleet/shop/3` or `shop/3`; null or the bare fleet name selects all. `keys` is needed to read an encrypted fleet.
  */
 export async function findPartitions(
   cluster: Cluster,
@@ -64,7 +66,10 @@ export async function explainInCluster(cluster: Cluster, subject: string): Promi
   return { ok: true, value: { ...explained.value, lines: [...lines, ...notes] } };
 }
 
-/** Prunes the partitions. A failure in one does not stop the others. A database's blobs are reported with its first partition. */
+/**
+ * Prunes the partitions. A failure in one does not stop the others. Blobs belong to a whole database, so the deleted ones are
+ * reported with that database's first partition.
+ */
 export async function pruneCluster(
   cluster: Cluster,
   { host, before, dryRun }: Omit<PruneOptions, 'home'>,
@@ -82,7 +87,7 @@ export async function pruneCluster(
   return { ok: true, value: pruned };
 }
 
-/** Tells each node to expire its own policy log. Returns the nodes that did not answer. */
+/** Tells each node to delete the old entries of its local log of policy decisions. Returns the nodes that did not answer. */
 async function expireDecisions(cluster: Cluster, before: number): Promise<string[]> {
   const answers = (await cluster.nodes()).map(async ({ name, state }) => {
     const answer =
@@ -92,6 +97,10 @@ async function expireDecisions(cluster: Cluster, before: number): Promise<string
   return (await Promise.all(answers)).flat();
 }
 
+/**
+ * Prunes the partitions of one database, and then deletes its unused blobs. For each partition it finishes earlier prunings and
+ * plans a new one. The node that holds the partition applies the plan, or this process does if no node holds it.
+ */
 async function pruneDatabase(
   cluster: Cluster,
   database: Database,
@@ -118,6 +127,7 @@ async function pruneDatabase(
       pruned.push({ ...report, error: error.message });
     }
   }
+  // A dry run has deleted nothing, so `assume` makes the sweep treat the planned prunings as done.
   const sweep = { fleet: cluster.fleet.name, before, keys: cluster, assume: dryRun ? records : undefined };
   const { blobs, bytes } = await sweepBlobs(database, sweep);
   return pruned.with(0, { ...pruned[0]!, blobs, freedBytes: pruned[0]!.freedBytes + bytes });

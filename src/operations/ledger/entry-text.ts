@@ -1,9 +1,13 @@
-/** Formats the body of a ledger entry as one line of text for `skein explain`. */
+/**
+ * Formats the body of a ledger entry as one line of text for `skein explain`. Bodies have no type tag, so each shape is
+ * recognized by its fields: `letter` marks a dead letter, and `fence`, the attempt number, marks an entry about an attempt of a
+ * run.
+ */
 import { formatFlowDecision } from './flow-text.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 
-/** Hashes are for `skein verify`, and the run is named in the heading. */
+/** Fields that are not shown: `run` is already in the heading, and the others are hashes for `skein verify`. */
 const HIDDEN_FIELDS: ReadonlySet<string> = new Set(['run', 'asked', 'records', 'planHash']);
 
 /** `body` is null if it was erased. Bodies of unknown shape, such as those of a user's own actor, are listed field by field. */
@@ -26,10 +30,11 @@ export function formatEntry(kind: string, body: Body | null): string {
   const isAttempt = typeof body.fence === 'number';
   const known = isAttempt ? formatAttempt(kind, body) : null;
   if (known !== null) return `attempt ${String(body.fence)} ${known}`;
-  // Nested objects are configuration, which `skein status` shows.
+  // Leave out nested objects. They are configuration, which `skein status` shows.
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
 }
 
+/** The wording for stored values of `done`, which records what an operator did with a dead letter. */
 const LETTER_ACTIONS = new Map([
   ['noted', 'scheduled for a retry'],
   ['handed-in', 'retried'],
@@ -68,6 +73,7 @@ function formatReasons(reasons: readonly unknown[]): string {
   return texts.length === 0 ? '' : `: ${texts.join('; ')}`;
 }
 
+/** `cost` is the reported cost and `declared` is the fallback if none was reported, both in millionths of a USD. */
 function formatCost({ cost, declared, tokens, durationMs }: Body): string {
   const paid = cost ?? declared;
   const price =

@@ -1,4 +1,9 @@
-/** Explains one message across all hosts of a state directory: what led to it, where it arrived, and what it led to. */
+/**
+ * Explains one message across all hosts of a state directory: what led to it, where it arrived, and what it led to. A `Trace`
+ * (`message-trace.ts`) collects the records from each host's `History`, its journal and ledger. In a trace, `effects` has the ids
+ * of the message and of all that it caused, and `causes` has the ids of the messages that led to it. This file orders and
+ * verifies the resulting lines.
+ */
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 import type { History } from '../../core/ports/history.ts';
@@ -24,7 +29,9 @@ export function explainMessage(stores: ReadonlyMap<string, string>, subject: str
   return explainAcross(hosts, subject, 'host in this state directory');
 }
 
-/** Like `explainMessage`, for any histories. `hostDescription` describes such a host, for the error that none of them has the message. */
+/**
+ * Like `explainMessage`, for histories in any storage. `hostDescription` completes the error "no ... has a record of message".
+ */
 export async function explainAcross(
   hosts: ReadonlyMap<string, History>,
   subject: string,
@@ -68,7 +75,8 @@ export async function explainAcross(
     who,
     what,
   });
-  // If the first message of the chain is in no journal, pruning may have removed steps.
+  // Warn that pruning may have removed steps, if the trace begins before the pruned time or its first message is in no journal.
+  // The first message is the one whose id the others have as their `correlation`.
   const arrived = new Set(trace.messages.map(({ id }) => id));
   const hasStart = trace.messages.some(({ id, correlation }) => trace.effects.has(id) && arrived.has(correlation));
   const first = lines[0]!;
@@ -80,14 +88,17 @@ export async function explainAcross(
   return { ok: true, value: { subject, lines, left: all.length - shown.length } };
 }
 
-/** The lines that name the subject, filled up with the earliest of the others. */
+/** Shortens a trace to `LINES_MAX` lines: those that mention the subject, and then the earliest of the others. */
 function excerpt(all: readonly TraceLine[], subject: string): readonly TraceLine[] {
   const chosen = new Set(all.filter(({ line }) => line.what.includes(subject)).slice(0, LINES_MAX));
   for (const one of all) if (chosen.size < LINES_MAX) chosen.add(one);
   return all.filter((one) => chosen.has(one));
 }
 
-/** Sorts the trace by time, treating no line as earlier than the messages that caused it. */
+/**
+ * Returns the lines of a trace sorted by time. Hosts' clocks may disagree, so a line's time is raised to the latest arrival in
+ * its chain of causing messages. Of two lines with the same time, the one with the shorter chain comes first.
+ */
 function orderCausally(trace: Trace): readonly TraceLine[] {
   const { effects, causes } = trace;
   const placed: TraceLine[] = [];
@@ -101,7 +112,8 @@ function orderCausally(trace: Trace): readonly TraceLine[] {
     const of = [entry.cause, entry.message].find((id) => id !== null && effects.has(id));
     if (of == null) continue;
     placed.push({ line: withOutcome(entry, trace), of, host: entry.host });
-    // The journal dates a message from when its actor handled it, but failed attempts came earlier.
+    // The journal dates a message from when its actor handled it. Ledger entries of failed attempts can be earlier, so use the
+    // earliest time.
     const known = arrivals.get(of);
     if (known !== undefined) known.at = Math.min(known.at, entry.line.at);
   }
@@ -118,7 +130,10 @@ function inHostOrder(a: ExplanationLine, b: ExplanationLine): number {
   return a.incarnation - b.incarnation || a.commit - b.commit || (a.entry ?? -1) - (b.entry ?? -1);
 }
 
-/** The journal is not signed, so its account of an outcome is shown only if the ledger holds its hash. */
+/**
+ * Returns an entry's line. For the end of an activity, it adds the outcome from the journal. The journal is not signed, so that
+ * outcome is not shown if it differs from the hash in the ledger.
+ */
 function withOutcome({ line, outcome }: TracedEntry, trace: Trace): ExplanationLine {
   if (outcome === null) return line;
   const journaled = trace.outcomes.get(outcome.step);

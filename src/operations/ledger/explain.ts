@@ -24,7 +24,11 @@ import type { Explanation, ExplanationLine, Outcome } from '../../platform/types
 
 const TASKS_MAX = 20; // the most task names listed after a mistyped one
 
-/** The causal path of a task or of a message, oldest first. */
+/**
+ * Returns the lines that explain a task or a message, oldest first. It merges two sources: the journal's inputs that concern
+ * `subject`, and the ledger's entries about it. It refuses if the ledger does not verify or the journal has gaps. `lives` are the
+ * journal's incarnations, and a line's `entry` is its ledger index, or null if it has none.
+ */
 export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
   const [finding] = verifyLedger(places.store(run)).findings;
   if (finding !== undefined) return refuseLedgerMismatch(run, 'explained', [finding.detail]);
@@ -71,6 +75,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
       `skein runs show ${run}`,
     );
   }
+  // If a fleet's coding agent started this run, begin with the fleet messages that called that agent.
   const { agent, calls = [] } = (task === undefined ? null : readCaller(places, run)) ?? {};
   for (const { message, at } of calls.toReversed()) {
     const what = `called with message ${message} of a fleet: skein explain ${message}`;
@@ -82,7 +87,10 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   return { ok: true, value: { subject, lines: shown, left } };
 }
 
-/** The closing line for a task without a landing entry. In a fork, the task may have landed before the fork point. */
+/**
+ * The closing line for a task that has no ledger entry for a landing. In a fork (a run that was copied from another), the task
+ * may have landed before the fork point.
+ */
 function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
   const stateText = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };
@@ -148,7 +156,7 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
     (typeof key === 'string' && isKeyForTask(key, subject)) ||
-    // Excludes other tasks that landed in the same batch.
+    // An entry with a related id counts unless it names another task, such as one that landed in the same batch.
     (relatedIds.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;
   if (!own) return [];

@@ -12,7 +12,10 @@ type Body = Readonly<Record<string, unknown>>;
 const VALUE_CHARS_MAX = 200;
 const EMITTED_MAX = 5;
 
-/** Formats a flow's decision entry. Returns null for a decision of another shape. */
+/**
+ * Formats a flow's decision entry. Entries have no type tag, so each branch recognizes one shape by its fields, and its text
+ * shows what the shape means. Returns null for a decision of another shape.
+ */
 export function formatFlowDecision(body: Body): string | null {
   const { agent, took, message, approval_id: approval, decision, by, comment } = body;
   if (typeof approval === 'string' && typeof decision === 'string') {
@@ -58,7 +61,10 @@ export function formatFlowDecision(body: Body): string | null {
     : null;
 }
 
-/** Formats the outcome of a handler's activity. Returns null if the generic text will do. */
+/**
+ * Formats the outcome of a handler's activity. Returns null if the caller's generic text is sufficient. A refusal with `ask` is
+ * the policy's request for an approval.
+ */
 export function formatFlowOutcome(outcome: Outcome): string | null {
   if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
   if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) return null;
@@ -73,8 +79,8 @@ export function formatFlowOutcome(outcome: Outcome): string | null {
 }
 
 /**
- * Formats a request from a running handler, such as a step result. Returns null for one that needs no line, such as a wait, which
- * the ledger records.
+ * Formats a request that a running handler sent to the flow, such as `store` for a step's result. Returns null for a request that
+ * needs no line. A wait, for example, already has a ledger entry.
  */
 export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
   if (action === 'spend' || action === 'checkpoint') return formatUsage(spend)[0] ?? null;
@@ -84,8 +90,8 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
-  // A step's result is stored as JSON text or as a blob reference. A callback's secret is hidden, because anyone who has it can
-  // complete the callback.
+  // A step's result is stored as JSON text or as a blob reference. The result of `CALLBACK_STEP` is hidden, because it is the
+  // secret with which anyone could complete the callback.
   return value === undefined || name === CALLBACK_STEP
     ? `${operation} ended`
     : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
@@ -113,7 +119,9 @@ function formatCompletion(
   ];
 }
 
-/** The results of steps that asked to be in the ledger, such as the ids of recalled memories. */
+/**
+ * Formats the step results that were recorded in the ledger, such as the ids of recalled memories. Only some steps request that.
+ */
 function formatResults(results: unknown): readonly string[] {
   return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];
 }

@@ -1,6 +1,10 @@
 /**
- * Forks a run: creates a new run from the state that another had at one entry of its ledger. The new host signs that state as its
- * own, so it is first verified against the old run's ledger.
+ * Forks a run: creates a new run from the state that another run had at one entry of its ledger. That state is rebuilt from the
+ * journal, which is not signed. The new run's host will sign the state as its own, so it is first verified against the old run's
+ * ledger.
+ *
+ * Each session of a run is one incarnation of its host. `lives` is the journal: for each incarnation, the records that it
+ * started with and its commits.
  */
 import { cp, stat } from 'node:fs/promises';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
@@ -28,8 +32,9 @@ import { runHostIdentity } from '../../features/run/work-host.ts';
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 
 /**
- * Rebuilds and verifies the records as of a ledger entry: those at the start of its session, plus every commit up to the entry's
- * own.
+ * Rebuilds and verifies a run's records as of a ledger entry. It takes the records at the start of the entry's session, and
+ * applies every commit up to the one that wrote the entry. If the ledger has a hash of all records at that point, the hash
+ * verifies them; otherwise the session is replayed.
  */
 export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
   const { witness } = places;
@@ -52,7 +57,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   if (incarnationLog === undefined || incarnationLog.records === null || gaps.length > 0)
     return refuseIncompleteJournal(run, 'forked', gaps);
   const state = recordsAfter(incarnationLog, commit);
-  // Check the session's initial records against the end of the previous session, for which the ledger has a hash of all records.
+  // Compare both the session's initial records and the rebuilt records with what the ledger says up to those points.
   const opening = headers.findIndex((one) => one.incarnation === incarnation);
   const end = headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
   const details = [
@@ -66,6 +71,8 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     { ...incarnationLog, commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit) },
   ];
   const mismatch = findReplayMismatch(repository, run, before, entries);
+  // An earlier version decided by other rules, so replay proves nothing. Rebuild the records from what the ledger confirms
+  // instead.
   if (mismatch === EARLIER_VERSION) {
     const view = viewFromRecords(state);
     const rebuilt = view === null ? [] : rebuildRunRecords(view, { entries: entries.slice(0, end), lives });
@@ -76,6 +83,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   return mismatch === null ? { ok: true, value: state } : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
 }
 
+/** Applies a session's commits, up to the sequence number `last`, to its initial records. */
 function recordsAfter({ records, commits }: JournaledIncarnation, last = Number.MAX_SAFE_INTEGER): readonly StoredWrite[] {
   const state = new Map((records ?? []).map((record) => [`${record.room}\u0000${record.table}\u0000${record.key}`, record]));
   for (const { sequence, writes } of commits) {
@@ -90,9 +98,10 @@ function recordsAfter({ records, commits }: JournaledIncarnation, last = Number.
 }
 
 /**
- * Verifies records by replay. The ledger has no hash of the records of a session that is unfinished or was killed, but they
- * follow from its inputs, and the ledger has the outcomes of its activities. `lives` are the sessions up to the records in
- * question. Returns a description of the mismatch, or null.
+ * Verifies records by replaying the last session in `lives`. The ledger has no hash of the records of a session that is
+ * unfinished or was killed. However, the records follow from the session's inputs, and the ledger has the outcomes of its
+ * activities. Earlier sessions are verified in the same way, back to one that ended with a hash. Returns a description of the
+ * mismatch, or null if there is none.
  */
 function findReplayMismatch(
   repository: string,

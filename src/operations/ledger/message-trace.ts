@@ -1,6 +1,8 @@
 /**
- * Collects what all hosts recorded about one message, its causes and its effects, by index lookups. Payloads are reduced to one line
- * of text as they are read, so memory depends on the length of the answer.
+ * Collects what all hosts recorded about one message, its causes and its effects, for `skein explain`. Each host's `History` (its
+ * journal and ledger) has an index of the ids that its inputs and entries mention. The search works in rounds: it looks up the
+ * known ids, and follows the links in what it finds to further ids. Payloads are reduced to one line of text as they are read, so
+ * memory use does not depend on their size.
  */
 import { boundedKey } from '../../core/kernel/index.ts';
 import type { ExplanationLine } from '../../platform/types.ts';
@@ -14,10 +16,11 @@ import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
 import { inputLine } from './input-text.ts';
 
-/** Bounds the work for a conversation between hosts that never ends. */
+/** These two limits bound the work for a conversation between hosts that never ends. */
 const ROUNDS_MAX = 256;
 const FACTS_MAX = 100_000;
 
+/** A message from a journal. `cause` is the id of the message that led to it, and `correlation` is shared by its whole chain. */
 export interface TracedMessage {
   readonly id: string;
   readonly cause: string | null;
@@ -29,9 +32,12 @@ export interface TracedMessage {
 export interface TracedEntry {
   readonly host: string;
   readonly cause: string | null;
-  /** The flow message that it is about. */
+  /** The id of the message that the entry is about, if a flow (the engine that runs a fleet's agents) wrote the entry. */
   readonly message: string | null;
-  /** For the end of an activity: its key in `Trace.outcomes` (`step`), and the outcome's hash in the ledger. */
+  /**
+   * Set for the end of an activity. `step` is its key in `Trace.outcomes`, `key` is the activity's key, and `hash` is the
+   * outcome's hash in the ledger.
+   */
   readonly outcome: { readonly step: string; readonly key: string; readonly hash: unknown } | null;
   readonly line: ExplanationLine;
 }
@@ -42,8 +48,9 @@ export class Trace {
   readonly #seen = new Set<string>();
   readonly messages: TracedMessage[] = [];
   readonly entries: TracedEntry[] = [];
-  /** What handlers reported about a flow message while they ran. */
+  /** What handlers reported while they ran, such as step results, with the id of the message that they were handling. */
   readonly steps: { readonly message: string; readonly line: ExplanationLine }[] = [];
+  /** The journaled outcome of each activity, as text and as a hash. */
   readonly outcomes: Map<string, { readonly text: string; readonly hash: string }> = new Map();
   /** The ids of the subject and of all messages that it caused. `causes` has the ids of the messages that led to it. */
   readonly effects: Set<string> = new Set();
@@ -66,7 +73,7 @@ export class Trace {
     for (const { id, idempotencyKey } of this.messages)
       if (idempotencyKey !== null && ownKeys.includes(idempotencyKey)) roots.add(id);
     await this.#lookUp([...roots]);
-    // The entries about a message inside a flow are filed under its correlation id.
+    // A flow records the correlation id as the `cause` of a message's entries, so that id has to be followed too.
     for (const { cause, message } of this.entries)
       if (cause !== null && message !== null && roots.has(message)) this.effects.add(cause);
     for (const root of roots) this.effects.add(root);
@@ -91,7 +98,7 @@ export class Trace {
     };
     for (const { id, cause, correlation } of this.messages) for (const from of [cause, correlation]) link(from, id);
     for (const { cause, message } of this.entries) if (message !== null) link(cause, message);
-    // Iterating a set also visits what is added meanwhile.
+    // Iterating a set also visits the items that are added meanwhile, so this finds indirect effects too.
     for (const id of this.effects) for (const next of links.get(id) ?? []) this.effects.add(next);
     const causeById = new Map(this.messages.map(({ id, cause }) => [id, cause]));
     const chain = new Set(this.effects);
@@ -119,10 +126,12 @@ export class Trace {
     }
   }
 
+  /** Marks a record as seen, and returns whether it was new. */
   #isNew(name: string): boolean {
     return this.#seen.size < this.#seen.add(name).size;
   }
 
+  /** Adds a journaled input to `outcomes`, `steps` or `messages`, depending on its kind. */
   #addInput(host: string, placed: PlacedInput): void {
     const { input, at, incarnation, commit, room } = placed;
     if (input.kind === 'activity') {

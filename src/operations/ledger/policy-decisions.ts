@@ -3,21 +3,27 @@ import { parseEntryBody, type ReadEntry } from './search.ts';
 
 export interface LedgerDecision {
   readonly verdict: 'allowed' | 'denied' | 'held';
-  /** The contract or the activity. */
+  /** The contract type or the activity name that the policy decided on. */
   readonly action: string;
   readonly agent: string | null;
   readonly reason: string;
   /** The ids of the rules, where the entry names them. */
   readonly rules: readonly string[];
-  /** Such as `effect/...`, for `skein policy explain`. */
+  /** The decision's id, such as `effect/...`, to pass to `skein policy explain`. */
   readonly id: string | null;
 }
 
+/** Matches the reasons with which the policy gate refuses something. */
 const DENIAL =
   /^(?:forbidden|no-permit|over-limit|bad-input|review-overdue|needs-approval|gate-failed|approval-invalid|policy-\w+)/;
+/** The activity of an agent's handler is named `flow.<agent>`. */
 const HANDLER = 'flow.';
 
-/** The policy decision that an entry records, or null. In a flow's entries, `took` is the type of the handled message. */
+/**
+ * Returns the policy decision that an entry records, or null. Five shapes are recognized, in this order: an activity's outcome,
+ * an approval request or its answer, a message that a flow gave up on because it was denied, a denied memory operation, and the
+ * decision on an incoming message. In a flow's entries, `took` is the type of the handled message.
+ */
 export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
   const body = entry.kind === 'decision' || entry.kind === 'activity.outcome' ? parseEntryBody(entry) : null;
   if (body === null) return null;
@@ -49,7 +55,9 @@ export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
     return { ...base, verdict: 'denied', action: `${text('what')} on ${text('scope')}`, agent: text('by'), reason, rules };
   }
   if (reason === null || text('verdict') === null || text('action') === null) return null;
+  // `trim` means that the input was allowed after it was cut down to the policy's limits.
   const verdict = body['verdict'] === 'allow' || body['verdict'] === 'trim' ? 'allowed' : 'denied';
-  if (verdict === 'allowed' && reason === 'needs-approval') return null; // admitted, and then held with an entry of its own
+  // The message was admitted only to be held, which has an entry of its own.
+  if (verdict === 'allowed' && reason === 'needs-approval') return null;
   return { ...base, verdict, action: `message ${text('action')}`, reason, id: text('decision') };
 }

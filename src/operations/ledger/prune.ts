@@ -27,6 +27,10 @@ export interface PruneOptions {
   readonly dryRun: boolean;
 }
 
+/**
+ * The result for one host. It inherits the numbers of deleted ledger entries and journal commits. `live` says whether the host
+ * was running.
+ */
 export interface PrunedHost extends Omit<PrunePlan, 'record' | 'bytes'> {
   readonly name: string;
   readonly live: boolean;
@@ -50,14 +54,14 @@ export const NOTHING_PRUNED: Omit<PrunedHost, 'name' | 'live'> = {
   error: null,
 };
 
-/** One host that fails does not keep the others from being pruned. */
+/** Prunes the selected hosts. A failure in one host does not keep the others from being pruned. */
 export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonly PrunedHost[]>> {
   const { home, host } = options;
   const places = repositoryPlaces(home, process.env, home);
   let stores: (readonly [name: string, path: string])[];
   try {
-    // Skip the policy ledger, which defines the active policy, and runs and meshes, which are verified against all of their
-    // entries.
+    // Skip the policy ledger, because it defines the active policy. Skip runs and meshes, because verifying them needs all of
+    // their entries.
     stores = [...findLedgerStores(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
     if (host !== null) {
       const paths = [storedName(host), `host/flow/${host}`].map((name) => hostStore(places, name));
@@ -91,6 +95,10 @@ function unknownHost(host: string, stores: readonly (readonly [string, string])[
   );
 }
 
+/**
+ * Plans the pruning of one host and applies the plan's `record`: through the host's process if it is running, otherwise directly.
+ * Then it shrinks the store's file and deletes unused blobs.
+ */
 async function pruneHost(name: string, path: string, witness: string, { before, dryRun }: PruneOptions): Promise<PrunedHost> {
   let report: PrunedHost = { name, live: false, ...NOTHING_PRUNED };
   try {
@@ -111,6 +119,7 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
     report = { ...report, ...counts };
     const note = dryRun || canShrink(path) ? null : shrinkOldFile(path, live);
     const isLive = live || readStoreStatus(path)?.opened?.alive === true;
+    // Keep the recent blobs of a running host, which may not have committed a reference to them yet.
     const blobsBefore = isLive ? Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN) : before;
     const swept = await onPruneThread<SweptBlobs>({ kind: 'blobs', path, before: blobsBefore, assume: dryRun ? record : null });
     return {

@@ -32,7 +32,11 @@ export interface SearchPage<T> {
   readonly next: SearchPosition | null;
 }
 
-/** Merges the ledgers by time, and returns up to `limit` results of `select` that are not null. */
+/**
+ * Goes through the entries of all ledgers, newest first, and returns up to `limit` results of `select` that are not null.
+ * `position` is the `next` of the previous page. Each ledger has a reader with a `buffer` of entries, and `left` counts its
+ * entries that are not searched yet.
+ */
 export async function searchLedgers<T>(
   sources: readonly LedgerSource[],
   position: SearchPosition | undefined,

@@ -38,6 +38,7 @@ export interface ForkReport {
 
 /** A Merkle inclusion proof for one ledger entry. All bytes are in hexadecimal. */
 export interface EntryProofReport {
+  /** The ledger's identity in its checkpoints. */
   readonly origin: string;
   readonly index: number;
   readonly header: string;
@@ -46,6 +47,7 @@ export interface EntryProofReport {
   readonly leaf: string;
   readonly size: number;
   readonly root: string;
+  /** The sibling hashes that lead from the entry's `leaf` hash to `root`, in a tree of `size` entries. */
   readonly path: readonly string[];
   readonly checkpoint: string | null;
 }

@@ -1,7 +1,11 @@
 /**
  * `skein verify --all`: verifies every ledger of a state directory against the witness, a second key that countersigns ledger
- * checkpoints. Each ledger is recomputed from its file, and none that the witness has seen may be missing. One signed text, the
- * combined checkpoint, covers all ledgers, and can be saved elsewhere to detect later tampering.
+ * checkpoints. Each ledger is recomputed from its file, and none that the witness has seen may be missing. A result is `sound` if
+ * it passed, and a "finding" is a problem.
+ *
+ * A "note" is a checkpoint as signed text, and its `origin` identifies its ledger. The witness keeps the latest note of each
+ * ledger (`logs`). It also signs the "combined root" (`fleet`), a Merkle root over all those checkpoints. The combined root and
+ * the notes form the combined checkpoint, which can be saved elsewhere to detect later tampering.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +42,8 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
     ...checkCombinedRoot(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness'),
   ];
   const known = new Map(reading?.logs.map(({ name, origin }) => [name, origin]));
-  const saved = new Map<string, string>(); // saved checkpoints by ledger origin; a ledger without one is newer
+  // The saved checkpoints by origin; a ledger without one was created after they were saved.
+  const saved = new Map<string, string>();
   if (against !== null) {
     const notes = splitNotes(against);
     const fleet = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
@@ -58,7 +63,8 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
   }
   const { stores, gone } = findLedgerStores(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${MISSING_LEDGER_TEXT}`));
-  // Names are not signed, and a name resolves to only one file, so a duplicate name would hide a missing ledger.
+  // The witness's names for ledgers are not signed, and a name resolves to only one file. Two ledgers with the same name could
+  // therefore hide that one is missing.
   for (const { name, origin } of reading?.logs ?? [])
     if (known.get(name) !== origin)
       findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
@@ -102,9 +108,9 @@ export function verifyNamedLedger(
 }
 
 /**
- * Maps ledger names to store files: runs (`run/12`), meshes (`mesh/30000`), the ledgers that the witness has seen, and any other
- * hosts, under the name in their store or `host/<realm>/<id>`. `gone` lists the ledgers that the witness has seen but that are
- * missing.
+ * Maps ledger names to store files. It finds runs (`run/12`), meshes (`mesh/30000`), the ledgers that the witness has seen, and
+ * any other hosts. Such another host gets the name recorded in its store, or else `host/<realm>/<id>`. `gone` lists the ledgers
+ * that the witness has seen but that are missing.
  */
 export function findLedgerStores(
   places: Places,
@@ -163,7 +169,10 @@ function storePathForOrigin(places: Places, origin: string): string {
   return join(hostsDirectory(places), origin.slice(origin.lastIndexOf('/') + 1), 'store.db');
 }
 
-/** Checks that the combined root `fleet` is signed by the witness and covers exactly these checkpoints. Returns the findings. */
+/**
+ * Checks that the combined root `fleet` is signed by the witness and covers exactly the checkpoints in `notes`. Returns the
+ * findings, in which `source` names where the root came from.
+ */
 function checkCombinedRoot(places: Places, fleet: string | null, notes: readonly string[], source: string): readonly string[] {
   if (fleet === null) return [];
   const opened = openNote(fleet, keysBeside(places.witness), verifySignature, sha256);

@@ -1,6 +1,8 @@
 /**
- * Verifies the ledgers and blobs of a fleet in PostgreSQL, against saved checkpoints and those that its nodes have countersigned
- * as witnesses.
+ * Verifies the ledgers and blobs of a fleet in PostgreSQL, which has one ledger per partition. Each node acts as a witness: it
+ * countersigns checkpoints and keeps them outside the database. The ledgers are compared with those checkpoints, and with any
+ * that the user saved. A "note" is a checkpoint as signed text, and its `origin` identifies its ledger. A result is `sound` if it
+ * passed.
  */
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -32,24 +34,31 @@ export interface VerifyClusterOptions {
 
 export interface ClusterLedgers extends FleetLedgers {
   readonly ledgers: readonly (FleetLedgers['ledgers'][number] & { readonly signed: number; readonly pruned: number })[];
-  /** The regions that could not be reached. Their ledgers and blobs were not verified, so `sound` is false. */
+  /**
+   * The regions of the cluster whose databases could not be reached. Their ledgers and blobs were not verified, so `sound` is
+   * false.
+   */
   readonly unreached: readonly UnreachedRegion[];
   readonly blobs: number;
   /** Encrypted blobs that this process has no key for. */
   readonly uncheckedBlobs: number;
-  /** `problem` says why the ledgers could not be compared with this witness. */
+  /** The witnesses that were asked. `problem` says why the ledgers could not be compared with a witness, or is null. */
   readonly witnesses: readonly { readonly name: string; readonly problem: string | null }[];
 }
 
 interface Witness {
   readonly name: string;
   readonly problem: string | null;
+  /**
+   * What the witness has stored: the latest checkpoint of each ledger (`logs`), and conflicting histories that it saw (`splits`).
+   */
   readonly reading: WitnessReading | null;
 }
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
   const { fleet } = cluster;
-  // Skip the combined root of an embedded fleet's checkpoint: it is signed by a witness that the cluster does not have.
+  // A checkpoint that was saved before the fleet moved to the cluster also has a root over all ledgers, signed by the state
+  // directory's witness. Skip that note, because the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
     return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
@@ -134,8 +143,8 @@ export async function proveInCluster(
 }
 
 /**
- * Finds evidence outside the database that contradicts it: a ledger with two histories, or one that was witnessed or saved but is
- * missing.
+ * Finds evidence outside the database that contradicts the database: a ledger with two histories, or a ledger that is missing
+ * although a witness or a saved checkpoint knows it.
  */
 function findContradictions(
   heads: readonly LedgerHead[],

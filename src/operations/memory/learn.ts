@@ -8,7 +8,7 @@ const FACT_CHARS_MAX = 200;
 
 export interface Statement {
   readonly text: string;
-  /** `SUBJECT = VALUE`. */
+  /** A structured fact to store with the text, in the form `SUBJECT = VALUE`. */
   readonly fact?: string | undefined;
   /** In percent. */
   readonly confidence?: number | undefined;
@@ -21,6 +21,7 @@ export interface Learned extends Destination {
   readonly text: string;
 }
 
+/** Stores the statement in the memory `target`. `named` is the scope that the user chose, if any. */
 export async function learnIn(target: MemoryTarget, statement: Statement, named: string | null = null): Promise<Learned> {
   const request = learnRequest(statement);
   // In a fleet, default to the shared scope `universal`, because its agents would not see the user's private scope.

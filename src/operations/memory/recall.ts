@@ -1,4 +1,4 @@
-/** Searches several memories at once. */
+/** Searches several memory stores at once. */
 import type { memory } from '../../core/contracts/index.ts';
 import { type MemoryTarget, searchedScopes, withMemory } from '../../features/memory/index.ts';
 import { findScope, memoryFailure } from './targets.ts';
@@ -10,8 +10,8 @@ export type Recalled = Omit<memory.Recalled, 'found'> & {
 const DEFAULTS = { limit: 10, hops: 1, archived: false };
 
 /**
- * Searches each memory and interleaves the results, because their ranks cannot be compared. A memory that cannot be searched is
- * reported in `gaps`.
+ * Searches each store, and interleaves the results by rank, because scores from different stores cannot be compared. A store that
+ * cannot be searched is reported in `gaps`.
  */
 export async function recallFrom(
   targets: readonly MemoryTarget[],

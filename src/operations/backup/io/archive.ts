@@ -1,7 +1,8 @@
 /**
- * Reads and writes the backup archive, a strict subset of the tar format: regular files sorted by name, then a manifest. The
- * manifest has its own hash in its name and the hashes of all other files in its text. Every byte is therefore determined, and an
- * archive that differs in any byte is rejected. There is no compression, so the extracted size never exceeds the archive's.
+ * Reads and writes the backup archive, a strict subset of the tar format: regular files ("parts") sorted by name, then a
+ * manifest. The manifest has its own hash in its name and the hashes of all other files in its text. Every byte is therefore
+ * covered by a check, and an archive that differs in any byte is rejected. There is no compression, so the extracted size never
+ * exceeds the archive's.
  *
  *   header 512 B · content · zeros up to 512 │ ... │ manifest-<sha256>.json │ 1024 zeros
  */
@@ -41,6 +42,8 @@ function buildHeader(path: string, bytes: number): Buffer | null {
   if (whole.length > 100 && (splitAt < 1 || splitAt > 155)) return null;
   const header = Buffer.alloc(BLOCK);
   whole.copy(header, 0, splitAt + 1);
+  // The fields by offset: mode, owner and group at 100, size at 124, modification time, checksum and type from 136, format marker
+  // at 257, and name prefix at 345. The checksum at 148 is computed while its own field holds spaces.
   header.write('0000600\x000000000\x000000000\x00', 100, 'latin1');
   if (bytes < OCTAL_MAX) header.write(bytes.toString(8).padStart(11, '0'), 124, 'latin1');
   else {
@@ -82,8 +85,8 @@ export class ArchiveWriter {
   }
 
   /**
-   * Adds a file from a path or from bytes. Calls must be sorted by name, in code units. Returns null if the name is too long. A
-   * file that grows meanwhile is archived at its initial size.
+   * Adds a file from a path or from bytes. Files must be added in order of name, compared by UTF-16 code units. Returns null if
+   * the name is too long. A file that grows meanwhile is archived at its initial size.
    */
   async add(path: string, from: string | Uint8Array): Promise<Part | null> {
     const before = this.#parts.at(-1);
@@ -95,8 +98,8 @@ export class ArchiveWriter {
   }
 
   /**
-   * Writes the manifest, made of `says` and the list of parts, and moves the archive into place. Rejects with EEXIST if the file
-   * exists.
+   * Writes the manifest, made of `metadata` and the list of parts, and moves the archive into place. Rejects with EEXIST if the
+   * file exists.
    */
   async finish(metadata: object): Promise<{ readonly bytes: number; readonly sha256: string }> {
     const text = Buffer.from(JSON.stringify({ ...metadata, parts: this.#parts }));
@@ -156,7 +159,7 @@ export class ArchiveWriter {
 /** Reads an untrusted archive. All content is checked against its hash. */
 export class Archive {
   readonly parts: readonly Part[];
-  /** The manifest fields that were passed to `finish`. Their hash is verified, but the caller must validate their shape. */
+  /** The `metadata` that was passed to `ArchiveWriter.finish`. Its hash is verified, but the caller must validate its shape. */
   readonly says: Readonly<Record<string, unknown>>;
   readonly sha256: string;
   readonly #file: FileHandle;
@@ -201,6 +204,7 @@ export class Archive {
         throw new ArchiveError('it has no manifest: the file is truncated or is not a backup');
       if (at + 2 * BLOCK !== size || (await blockAt(file, at + BLOCK, size)).some((byte) => byte !== 0))
         throw new ArchiveError('it has extra data after the end marker');
+      // A temporary `Archive` whose only part is the manifest, to read the manifest with its hash checked.
       const archive = new Archive(file, { parts: [{ ...last, sha256 }], says: {}, sha256 }, starts);
       const { parts, ...metadata } = parseManifest(await archive.read(last.path));
       if (

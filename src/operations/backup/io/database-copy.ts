@@ -1,10 +1,10 @@
 /**
  * Copies the SQLite databases of a state directory, and makes a restored copy safe to run beside its original.
  *
- * A host's message ids contain its incarnation number, which counts its openings, and the original may have been reopened since
- * the backup. A restored copy therefore continues from a number that no host reaches by counting: the seconds since 1970. Lease
- * tokens and coordination store revisions are raised in the same way. The original's process, socket and member entries are
- * deleted.
+ * A host's message ids contain its incarnation number, which counts how often it was opened, and the original may have been
+ * reopened since the backup. A restored copy therefore continues from a number that no host reaches by counting: the seconds
+ * since 1970. The fencing tokens of leases and the revisions of the coordination store are raised in the same way. The entries
+ * that describe the original's running processes are deleted.
  */
 import { DatabaseSync } from 'node:sqlite';
 import { readFrom, storeError } from '../../../runtime/embedded/store/index.ts';
@@ -31,12 +31,15 @@ export function prepareRestoredDatabase(path: string, counterFloor: number): voi
     const others = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
     if (others.some(({ sql }) => !APPEND_ONLY_TRIGGER.test(String(sql)))) throw new Error('it contains triggers or views');
     transaction(database, () => {
+      // The tables show which database this is. A host's store has `host`. The halt database has `present` and `permitted`, for
+      // its running processes and its lease. The coordination store has `entry`, where `hub` locates the message bus.
       if (has('host')) database!.prepare(RAISE_INCARNATION).run(counterFloor);
       if (has('present')) database!.exec('DELETE FROM present; DELETE FROM permitted');
       if (!has('entry')) return;
       database!.exec("DELETE FROM entry WHERE key = 'hub' OR key LIKE 'member/%'");
       database!.prepare(RAISE_LEASE_TOKENS).run(counterFloor);
-      // Revisions continue from the newest row, and each placement of an agent is a revision, so this raises those too.
+      // The next revision follows the highest existing one, so one new row raises them all. That includes the numbers of agent
+      // placements, which are revisions.
       database!.prepare(RAISE_REVISION).run(counterFloor);
     });
   } catch (error) {
@@ -53,6 +56,7 @@ const RAISE_REVISION = `
   INSERT OR REPLACE INTO entry (realm, key, value, revision)
   SELECT '', 'restored', NULL, max(?, coalesce(max(revision), 0) + 1) FROM entry
 `;
+/** Recognizes a lease by its integer `token` and `beat` fields. */
 const RAISE_LEASE_TOKENS = `
   UPDATE entry SET value = json_set(value, '$.token', max(json_extract(value, '$.token'), ?))
   WHERE json_valid(value) AND json_type(value, '$.token') = 'integer' AND json_type(value, '$.beat') = 'integer'

@@ -1,4 +1,8 @@
-/** Reads ledgers once, merged by time, and builds their post-mortem. Memory does not grow with the number of completed messages. */
+/**
+ * Builds a post-mortem: the timeline, impact and halts of a period, from several ledgers. It reads the ledgers once, merged by
+ * time. A `Citation` refers to one ledger entry, and `Counted` is a number of entries with the first and the last. Memory use
+ * does not grow with the number of completed messages.
+ */
 import { StoreError } from '../../../core/ports/store.ts';
 import { parseEntryBody, type ReadEntry, readEntry } from '../search.ts';
 import type { LedgerSource } from '../sources.ts';
@@ -8,7 +12,10 @@ import { HaltTracker } from './halt-tracker.ts';
 import { plusOne } from './tally.ts';
 import type { Citation, Counted, EventKind, Period, Postmortem, TimelineRow } from './types.ts';
 
-/** The row limit for events that can repeat without end. Halts, restarts and flag changes are always listed. */
+/**
+ * The limit on timeline rows for events that can repeat without end, which are those with a `group`. Halts, restarts and changes
+ * of feature flags have no group, and are always listed.
+ */
 export const GROUPED_ROWS_MAX = 500;
 /** A longer pause between two similar events starts a new row. */
 const GROUP_GAP_MS = 60_000;
@@ -20,6 +27,7 @@ interface Reader {
   readonly source: LedgerSource;
   /** The verified length of the ledger, or null if it failed. Entries that were appended after verification are not read. */
   readonly end: number | null;
+  /** The next entry to merge, or null at the end. `previousAt` is the time of the entry before it. */
   head: ReadEntry | null;
   previousAt: number | null;
   unreadable: number;
@@ -69,11 +77,13 @@ class Events {
   readonly #openRows = new Map<string, number>();
   readonly #haltEpochs = new Set<number>();
   readonly #halts = new HaltTracker();
+  /** The dead letters (this map) and approval requests (the next) that are still unresolved, by ledger and subject. */
   readonly #letters = new Map<string, Citation>();
   readonly #requests = new Map<string, Citation>();
   #groupedRows = 0;
   #omitted = 0;
 
+  /** Adds an event. Events from before the period are needed only to track halts. */
   add(event: LedgerEvent, cited: Citation, isInPeriod: boolean): void {
     const { kind, subject, halt } = event;
     this.#halts.add(event, cited, isInPeriod);
@@ -101,6 +111,7 @@ class Events {
     };
   }
 
+  /** Adds an event to the timeline: to a recent row of the same kind and group, or else as a new row. */
   #list({ kind, text, group }: LedgerEvent, cited: Citation): void {
     const [key, single] = [`${kind} ${group}`, { kind, text, ...plusOne(null, cited) }];
     if (group === undefined) {
@@ -119,6 +130,7 @@ class Events {
   }
 }
 
+/** Yields the entries of all ledgers, oldest first. */
 async function* merged(readers: readonly Reader[]): AsyncGenerator<{ readonly entry: ReadEntry; readonly reader: Reader }> {
   const streams = new Map(readers.map((reader) => [reader, read(reader)]));
   const advance = async (reader: Reader): Promise<void> => {

@@ -1,6 +1,8 @@
 /**
  * Recognizes the ledger entries that belong in a post-mortem, and describes each in one sentence that states only what the entry
- * records. In a flow's entries, `took` is the type of the handled message, and `said`, the emitted messages, marks a completion.
+ * records. Entry bodies have no type tag, so each function recognizes its shapes by their fields. In a flow's entries, `took` is
+ * the type of the handled message. `said` lists the messages that the handler emitted, and is present only when the handler
+ * completed.
  */
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { HaltRecord } from '../../../core/ports/index.ts';
@@ -14,9 +16,9 @@ type Body = Readonly<Record<string, unknown>>;
 export interface LedgerEvent {
   readonly kind: EventKind;
   readonly text: string;
-  /** Events of one kind and group may share a row of the timeline. */
+  /** Events with the same kind and group may share a row of the timeline. An event without a group always gets its own row. */
   readonly group?: string;
-  /** The dead letter or approval request that it opens or settles. */
+  /** The id of the dead letter or approval request that this event creates or resolves. */
   readonly subject?: string;
   readonly halt?: HaltRecord;
 }
@@ -65,7 +67,10 @@ function isHaltRecord(body: Body): body is Body & HaltRecord {
   return hasTexts && hasEpochs && isTime(body['at']);
 }
 
-/** Returns null for a record that neither orders nor lifts a halt: a confirmation, a resume stage or a change of operators. */
+/**
+ * Describes a halt or its lifting. A lifting has the state `RUNNING`, and `ends` is the epoch of the lifted halt. Returns null
+ * for any other record: a confirmation, a stage of a gradual resume or a change of operators.
+ */
 function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
   const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
@@ -97,8 +102,8 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
 }
 
 /**
- * Describes a failed or interrupted activity. A flow has its own entries for failed attempts, but not for those that a crash
- * interrupted.
+ * Describes a failed or interrupted activity. A flow's failed activities are skipped, because the flow writes its own entries for
+ * failed attempts. It writes none for an attempt that a crash interrupted (`unknown`).
  */
 function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
   const group = `${show(name)} ${show(status)}`;
@@ -134,6 +139,7 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
   };
 }
 
+/** Describes the hold, approval or rejection of a change in a run. `fence` is the attempt number. */
 function taskEvent(body: Body): LedgerEvent | null {
   const { task, fence, held, approved, refused, by, agent } = body;
   if (typeof task !== 'string' || typeof fence !== 'number') return null;
@@ -150,6 +156,10 @@ function taskEvent(body: Body): LedgerEvent | null {
   };
 }
 
+/**
+ * Describes a change of a feature flag, an operator's action on a dead letter, an alert, an exhausted budget, the stop of a run,
+ * or a change of a canary (`release`).
+ */
 function controlEvent(body: Body): LedgerEvent | null {
   const { flag, letter, done, by, alert, release, stop, detail, budget_exhausted: account } = body;
   if (typeof flag === 'string') {

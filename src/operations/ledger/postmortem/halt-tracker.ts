@@ -1,6 +1,7 @@
 /**
- * Follows each halt through the ledger entries of several hosts, which all record the same order, to measure the time to halt and
- * to recover for a post-mortem.
+ * Follows each halt through the ledgers of several hosts, which all record the same halt order, to measure the time to halt and
+ * the time to recover for a post-mortem. The result for one halt is a `HaltAccount`. A `Citation` refers to one ledger entry, and
+ * `plusOne` adds an entry to a count.
  */
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import type { LedgerEvent } from './events.ts';
@@ -17,10 +18,11 @@ interface Tracked {
 
 export class HaltTracker {
   /**
-   * The halts by epoch (sequence number). Each node numbers a cluster's halt differently, so its key is the cluster's epoch,
-   * negated.
+   * The halts by epoch. Each node gives a cluster's halt a different local epoch, so such a halt is keyed by the cluster's epoch,
+   * negated to keep it apart from local ones.
    */
   readonly #halts = new Map<number, Tracked>();
+  /** The failures, denials and dead letters since the previous halt. */
   #problems: Counted | null = null;
 
   /** The halts that were ordered at or after `since`, or were not over by then. */
@@ -29,7 +31,10 @@ export class HaltTracker {
     return all.filter(({ lifted, recovered }) => ((lifted ?? recovered)?.at ?? Infinity) >= since);
   }
 
-  /** Events must be added in order of time. */
+  /**
+   * Adds an event, in order of time. Work that a halted host completes counts as `during` the halt. The first work that it
+   * completes after the halt has ended is the recovery.
+   */
   add({ kind, halt }: LedgerEvent, cited: Citation, isInPeriod: boolean): void {
     if (halt !== undefined) return kind === 'halt' ? this.#applied(halt, cited) : this.#lifted(halt, cited);
     if (PROBLEMS.has(kind) && isInPeriod) this.#problems = plusOne(this.#problems, cited);
@@ -38,8 +43,8 @@ export class HaltTracker {
       const { account, hosts } = tracked;
       const state = hosts.get(cited.ledger);
       if (state === undefined || account.recovered !== null) continue;
-      // A host that is down when a halt is lifted never records that. If the halt stopped all its work, any work after a restart
-      // shows that the halt has ended.
+      // A host that is down when a halt is lifted never records the lifting. If the halt had stopped all of the host's work, any
+      // work after a restart shows that the halt has ended.
       if (kind === 'restart')
         hosts.set(cited.ledger, state === 'halted' && stopsWholeHost(account, cited.ledger) ? 'restarted' : state);
       else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, cited) };
@@ -61,6 +66,7 @@ export class HaltTracker {
     if (known === undefined) this.#problems = null;
   }
 
+  /** Records that a host saw the lifting of the halt whose epoch is `ends`. */
   #lifted({ ends, clusterEpoch, by, at }: HaltRecord, cited: Citation): void {
     const tracked = ends === undefined ? undefined : (this.#halts.get(-(clusterEpoch ?? 0)) ?? this.#halts.get(ends));
     if (tracked === undefined) return;

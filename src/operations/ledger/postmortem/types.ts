@@ -39,6 +39,7 @@ export interface TimelineRow extends Counted {
   readonly text: string;
 }
 
+/** The course of one halt, from its order to the recovery. */
 export interface HaltAccount {
   /** Such as `halt/3`. */
   readonly id: string;
@@ -52,9 +53,9 @@ export interface HaltAccount {
   readonly timeToHaltMs: number;
   /** The failures, denials and dead letters between the previous halt, or the start of the period, and this one. */
   readonly before: Counted | null;
-  /** The messages and tasks that were completed while it was in force. */
+  /** The messages and tasks that were completed while the halt was in force. */
   readonly during: Counted | null;
-  /** Null if no ledger records that it was lifted. */
+  /** The entry that records the lifting, with who lifted the halt and how long after the order. Null if no ledger records it. */
   readonly lifted: (Citation & { readonly by: string; readonly afterMs: number }) | null;
   /** The first work completed after the halt was lifted or the host restarted. `timeToRecoverMs` counts from the order. */
   readonly recovered: Citation | null;
@@ -82,7 +83,7 @@ export interface Postmortem {
   readonly period: { readonly first: Citation; readonly last: Citation } | null;
   /** Every event of the period by kind, including those that the timeline omits. */
   readonly impact: Readonly<Partial<Record<EventKind, Counted>>>;
-  /** What the period left unresolved. */
+  /** The dead letters and approval requests of the period that were still unresolved at its end. */
   readonly open: { readonly deadLetters: Counted | null; readonly approvals: Counted | null };
   readonly halts: readonly HaltAccount[];
   readonly timeline: readonly TimelineRow[];
