@@ -1,5 +1,6 @@
 /** Parses the names that a user types for a part of a mesh of numbered agents: a sector, a cluster, an agent or a class. */
 
+/** Whether `name` refers to the mesh, or to a sector, cluster or agent of it. */
 export function namesMesh(name: string | null | undefined): name is string {
   return /^(?:mesh$|sector|cluster|agent)/.test(name ?? '');
 }

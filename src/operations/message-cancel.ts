@@ -7,13 +7,14 @@ import { failure } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import { searchMessages } from './message-search.ts';
 
+/** The most messages that one plan lists. */
 const PLAN_MAX = 100_000;
 const AT_ONCE = 16;
 
 export interface CancelPlan {
-  /** Newest first, so that cancelling one does not start the next message with the same ordering key. */
+  /** The message ids, newest first, so that cancelling a message does not start the next one with the same ordering key. */
   readonly ids: readonly string[];
-  /** Counts by agent and state. A message that several agents receive counts for each. */
+  /** Message counts by agent and state. A message that several agents receive is counted once for each agent. */
   readonly groups: readonly { readonly agent: string; readonly state: string; readonly count: number }[];
   readonly summary: string;
   /** Why some matching messages may be missing from `ids`. */

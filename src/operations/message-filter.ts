@@ -1,4 +1,4 @@
-/** Parses the filter of a search from the text of flags or query parameters. */
+/** Parses the filter of a message search from the text of command-line flags or query parameters. */
 import type { MessageFilter } from '../features/fleet/index.ts';
 import { failure } from '../platform/problem.ts';
 import { parseAge } from './age.ts';
@@ -11,7 +11,10 @@ export type FilterText = Readonly<Partial<Record<Exclude<keyof MessageFilter, 'a
   readonly attribute?: readonly string[];
 };
 
-/** Other fields are passed on. An empty value is a condition like any other, so an unset shell variable never selects everything. */
+/**
+ * Parses `attribute`, `since`, `until` and `state`, and returns the other fields unchanged. An empty string is not ignored but
+ * treated as a value to match, so that an unset shell variable never selects every message.
+ */
 export function parseFilter<T extends FilterText>({
   attribute = [],
   since,
@@ -36,14 +39,16 @@ function parseAttribute(text: string): readonly [name: string, value: string] {
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** A time without a zone is in UTC, like all that Skein prints. */
+/**
+ * Parses an age, an ISO time or milliseconds since the epoch. A time without a zone is in UTC, like every time that Skein prints.
+ */
 function parseTime(name: string, text: string): number {
   const age = parseAge(text);
   if (/^(?:0|\d{12,15})$/.test(text)) return Number(text);
   if (age !== null) return Date.now() - age;
   const [iso = '', zone] = ISO_TIME.exec(text) ?? [];
   const time = Date.parse(iso.includes('T') && zone === undefined ? `${iso}Z` : iso);
-  const day = iso.slice(0, 10); // JavaScript takes 30 February for a day in March
+  const day = iso.slice(0, 10); // checked below, because JavaScript accepts 30 February as a day in March
   if (!Number.isNaN(time) && new Date(day).toISOString().startsWith(day)) return time;
   const forms = 'an age such as 2h, a time such as 2026-01-31T09:00Z, or milliseconds since the epoch';
   throw failure('usage', `${name} must be ${forms}, not "${text}"`, '');

@@ -11,9 +11,10 @@ export interface FleetMessage extends FoundMessage {
   readonly fleet: string;
 }
 
-/** A page is full unless it is the last. */
+/** One page of search results. Every page but the last has as many items as the search's `limit`. */
 export interface MessagePage {
   readonly items: readonly FleetMessage[];
+  /** The position to pass to the search for the next page, or null on the last page. */
   readonly next: MessagePosition | null;
   /** Sentences that describe what the results may be missing. */
   readonly notes: readonly string[];
@@ -32,7 +33,10 @@ export async function searchMessages(
   return firstPage([await searchFleet(deployment, fleet, filter, options)], options.limit);
 }
 
-/** A fleet that cannot be read is named in `notes`, and does not hide the others. */
+/**
+ * Searches every fleet of the state directory and of the cluster. A fleet that cannot be read is named in `notes`, and the
+ * results of the other fleets are still returned.
+ */
 export async function searchEverywhere(
   deployments: Deployments,
   filter: MessageFilter,
@@ -72,6 +76,7 @@ async function searchFleet(
   return { fleet, ...(await findMessages(source, outline.encrypted ?? [], filter, { ...options, limit: options.limit + 1 })) };
 }
 
+/** Merges the matches of several fleets by their sort key (`position`, then `ledger`), and returns the first `limit`. */
 function firstPage(found: readonly FleetHits[], limit: number): MessagePage {
   const sorted = found
     .flatMap(({ fleet, hits }) => hits.map(({ message, ...place }) => ({ place, item: { fleet, ...message } })))

@@ -64,6 +64,7 @@ async function withTemporaryFile<T>(use: (file: string) => Promise<T>): Promise<
   }
 }
 
+/** Calls `use` with a client for the object at `url`, and turns any failure into a `ProblemError`. */
 async function withClient<T>(url: string, done: 'read' | 'written', use: (connection: Connection) => Promise<T>): Promise<T> {
   const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
   if (Bucket === undefined || Key === undefined) throw failure('usage', `${url} does not name an object`, 'use s3://BUCKET/KEY');

@@ -23,7 +23,7 @@ export interface HostsStatus extends Pick<ShardsReading, 'shards' | 'health'> {
   readonly halts: readonly HaltRow[];
   readonly attention: readonly Attention[];
   readonly flows: readonly FlowSnapshot[];
-  /** The flows that are fleets. A fleet's memory and shard are hosts of their own. */
+  /** The names of the flows that belong to fleets. A fleet's memory and shard are separate hosts. */
   readonly fleets: readonly string[];
   readonly memories: readonly { host: string | null; ledger: string; pid: number | null; encrypted: boolean }[];
   /** Every host, including those of the flows, shards and memories. */

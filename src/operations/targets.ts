@@ -5,13 +5,16 @@
 import { storedName } from '../platform/host-address.ts';
 
 export interface Target {
-  /** `directory`: never a cluster. `database`: every fleet of a cluster. `fleet`: one of them. */
+  /**
+   * Where the operation runs. `directory`: always in the local state directory. `database`: on every fleet of a cluster. `fleet`:
+   * on one fleet of a cluster.
+   */
   readonly reach: 'directory' | 'database' | 'fleet';
-  /** The name that the user gave, which may be a run's. */
+  /** The name that the user gave, such as a run number or a fleet name. */
   readonly subject: string | null;
   /** The fleet to use. Default: the only one. */
   readonly fleet?: string | null;
-  /** If true, it is an error if `fleet` is not in a cluster. */
+  /** If true, the operation fails unless `fleet` is in a cluster. */
   readonly requiresCluster?: boolean;
   /** The operation needs no runs, so git is not started. */
   readonly withoutRuns?: boolean;

@@ -11,13 +11,17 @@ import type { Explained } from './types.ts';
 
 export interface ExplainedTimeline {
   readonly history: MessageHistory;
+  /** The fleet's encrypted fields. */
   readonly encrypted: readonly string[];
   readonly waits: readonly Wait[];
   /** Notes on what could not be determined about the waits. */
   readonly notes: readonly string[];
 }
 
-/** Reads a message's timeline, and explains why its unfinished messages are not running. */
+/**
+ * Reads the timeline of the message `id` in the fleet `name`. The timeline includes the messages that it caused. For each
+ * unfinished one, `waits` explains why it is not running.
+ */
 export async function explainTimeline(deployment: Deployment, name: string, id: string): Promise<ExplainedTimeline> {
   const timeline = await readTimeline(deployment, name, id).catch(async (error: unknown) => {
     const queued = error instanceof SkeinError && error.code === 'not-found' ? await findBacklogged(deployment, name, id) : null;
@@ -36,7 +40,8 @@ export async function explainSubject(deployment: Deployment, subject: string, ru
   if (run !== null || subject.startsWith('halt/')) return deployment.explain(subject, run);
   const explained = await deployment.explain(subject, run).catch(async (error: unknown) => {
     if (!(error instanceof ProblemError) || error.problem.kind !== 'missing') throw error;
-    // On failure, keep the first error, which is more useful.
+    // The subject may be a message that no agent has received yet, so search the fleets' backlogs. If the fleets cannot be
+    // listed, keep the first error, which is more useful.
     const { flows } = await deployment.flows().catch(() => ({ flows: [] }));
     const what = (await Promise.all(flows.map(({ name }) => findBacklogged(deployment, name, subject)))).find(Boolean);
     throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
@@ -95,6 +100,7 @@ export async function readFleetSeries(
   return readSeries(source, range, Date.now(), agent);
 }
 
+/** If the message `id` still waits in the fleet's backlog, and so has no timeline yet, returns a sentence that says so. */
 async function findBacklogged(deployment: Deployment, fleet: string, id: string): Promise<string | null> {
   const { explainBacklogged } = await import('../features/fleet/inspect/backlogged.ts');
   return explainBacklogged(deployment.kind === 'directory' ? deployment.home : await deployment.link(), fleet, id);

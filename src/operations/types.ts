@@ -31,8 +31,11 @@ export interface HaltPlan {
   readonly participants: readonly { readonly name: string; readonly live: boolean }[];
   /** The fleets, agents, runs and mesh that could be halted. */
   readonly scopes: readonly string[];
+  /** The number of operators with different roles who must confirm a resume. */
   readonly resumeNeeds: number;
+  /** The roles that can confirm a resume. */
   readonly roles: readonly string[];
+  /** Whether this process's own key has one of those roles. */
   readonly serverCanResume: boolean;
 }
 

@@ -10,7 +10,10 @@ import { repeatStoppedErasures, withStoppedFleet } from '../features/fleet/users
 import type { ClusterSettings } from './location.ts';
 import { connectToFleet } from './running-fleet.ts';
 
-/** Calls `use` with access to a fleet's users. Without `fleet`, exactly one must be running. Rejects with `SkeinError`. */
+/**
+ * Calls `use` with the operations on a fleet's end users. If `fleet` is not given, exactly one fleet must be running. Rejects
+ * with `SkeinError`.
+ */
 export async function withUsers<T>(
   home: string,
   cluster: ClusterSettings,
@@ -29,8 +32,8 @@ export async function withUsers<T>(
 }
 
 /**
- * After a restore, erases again the users that were erased before. Returns what could not be erased, which each fleet retries
- * when it starts.
+ * Repeats earlier erasures after a restore, which may have brought the data back. Returns a description of each part that could
+ * not be erased. Each fleet retries those parts when it starts.
  */
 export async function repeatErasuresIn(home: string, fleets: readonly string[]): Promise<string[]> {
   const left: string[] = [];

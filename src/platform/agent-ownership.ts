@@ -1,9 +1,14 @@
 /**
  * Moves agents between hosts. It keeps a host's own list of agents consistent with the realm's agent directory, which maps each
- * agent to its owner and an epoch that grows with each move. Actors transfer an agent's state themselves, between the two steps:
+ * agent to its owner and to an epoch that grows with each move.
+ *
+ * A move from host a to host b has two steps, `release` and `adopt`. `release` returns a `Left` record, which `adopt` needs as
+ * proof. Between the two steps, the actors transfer the agent's state themselves:
  *
  *   a.release(agent) ──▶ left ──▶ a's actors send the state to b's ──▶ b.adopt(agent, left)
  *         │ a answers `moved`, and senders keep their messages               │ senders deliver them to b
+ *
+ * `host.say` sends a message to the local host, and `host.ask` queries one of its actors.
  */
 import { host as own } from '../core/contracts/index.ts';
 import { checkArgument, is } from '../core/kernel/index.ts';
@@ -24,8 +29,8 @@ export class AgentOwnership {
   }
 
   /**
-   * Makes this host the agent's owner. Rejects if another host owns it and `left` is not that host's release, or if it moves
-   * meanwhile.
+   * Makes this host the agent's owner. If another host owns the agent, `left` must be the result of that host's `release`.
+   * Rejects otherwise, and also if the agent moves to a third host during the call.
    */
   async adopt(agent: string, left: Left | null): Promise<void> {
     checkArgument('adopt', 'agent', agent, anAgent);
@@ -40,7 +45,8 @@ export class AgentOwnership {
       // oxlint-disable-next-line no-await-in-loop -- all of it has to be known before the first message comes
       await this.#host.say(own.AdoptAgent, batch);
     }
-    // Accept the agent before updating the directory, so that a sender that finds this host there is not rejected.
+    // Accept the agent's messages before updating the directory. Otherwise a sender could read the new owner from the directory
+    // and be rejected by this host.
     await this.#host.say(own.AdoptAgent, { agent, since: epoch + 1, handled: [] });
     const moved = await new Promise<string | null>((resolve, reject) =>
       this.#directory.place(agent, epoch, address, (error, placed) => {
@@ -53,7 +59,10 @@ export class AgentOwnership {
     throw new Error(moved);
   }
 
-  /** Stops accepting the agent's messages, and returns the handled messages that the next owner must deduplicate. */
+  /**
+   * Stops accepting the agent's messages. The result lists the messages that were already handled, so that the next owner can
+   * recognize duplicates.
+   */
   async release(agent: string): Promise<Left> {
     checkArgument('release', 'agent', agent, anAgent);
     await this.#host.say(own.ReleaseAgent, { agent });

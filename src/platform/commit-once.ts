@@ -5,8 +5,8 @@ import type { SqliteStoreOptions } from '../runtime/embedded/index.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 
 /**
- * Commits `writes` together with a ledger entry whose body is `entryBody`. The precondition `precondition` is checked once the store is
- * locked; if it fails, nothing is committed and the result is false. Rejects with `StoreError`, for example `busy`.
+ * Commits `writes` together with a ledger entry whose body is `entryBody`. `precondition` is called once the store is locked. If
+ * it returns false, nothing is committed and the result is false. Rejects with `StoreError`, for example `busy`.
  */
 export async function commitOnce(
   options: SqliteStoreOptions,
@@ -18,7 +18,7 @@ export async function commitOnce(
   const incarnation = await new Promise<number>((resolve, reject) =>
     store.open((error, opened) => (error === null ? resolve(opened!.incarnation) : reject(error))),
   );
-  // Use the highest id of this incarnation, which a host never generates.
+  // An id consists of the host, its incarnation and a counter. Use the highest counter value, which a host never generates.
   const id = `${options.host}${incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}` as Id;
   const entries = [{ kind: 'config' as const, id, causation: null, time: Date.now(), body: canonicalJson(entryBody) }];
   const commits = precondition();

@@ -39,7 +39,10 @@ export function deadLetterCommands(send: OpenHost['say']): HostCommands {
 
 /**
  * Retries or drops one dead letter. The ledger records `person` as the author, if given. `from` names the step from which a
- * retried handler runs again (see `RestartDead`).
+ * retried handler runs again.
+ *
+ * The result is `dropped`, `handed-in` if a running host took the retry, or `noted` if the retry is marked in the store of a
+ * stopped host.
  */
 export async function retryOrDropLetter(
   location: { readonly run: string; readonly store: string },
@@ -50,6 +53,7 @@ export async function retryOrDropLetter(
 ): Promise<Outcome<DeadLetterDone>> {
   const next = `skein dlq show ${key} --run ${location.run}`;
   const answer = await askHost(location.store, { verb: 'dead-letter', action, key, person: person ?? null, from: from ?? null });
+  // `askHost` returns a string if there was no answer.
   if (typeof answer !== 'string') {
     if (answer.ok) return { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' };
     return refuse('refused', answer.detail, [], next);

@@ -1,6 +1,6 @@
 /**
- * The default resource limits of a run, and helpers that merge and compare limits. `all` limits the run as a whole, `each` limits
- * every attempt of an agent, and `agents` holds limits for agents by name.
+ * The default resource limits of a run, and helpers that merge and compare limits. Resource limits (`Allowances`) come in three
+ * groups: `all` limits the run as a whole, `each` limits every attempt of an agent, and `agents` holds limits for agents by name.
  */
 import { totalmem } from 'node:os';
 import type { work } from '../core/contracts/index.ts';

@@ -1,4 +1,9 @@
-/** Resolves which memories and scopes of a state directory a request refers to, whether or not a program has them open. */
+/**
+ * Resolves which memories and scopes of a state directory a request refers to, whether or not a program has them open.
+ *
+ * Here a memory is a whole store, not one entry. A directory can have an unnamed default memory and several named ones. A
+ * `MemoryTarget` describes one of them: `options.host` is its name, and `stored` is null if it has no readable store yet.
+ */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { hint } from '../../core/kernel/edit-distance.ts';
@@ -14,8 +19,9 @@ import { failure, ProblemError } from '../../platform/problem.ts';
 
 /** The memory that a write went to, as its result reports it. */
 export interface Destination {
+  /** The memory's name. Absent for the default memory. */
   readonly host?: string;
-  /** Set if the entry is only proposed, and is recalled once the memory's consensus group agrees. */
+  /** Set if the write is only a proposal. The entry can be recalled once the memory's consensus group has agreed to it. */
   readonly proposed?: true;
 }
 
@@ -35,8 +41,8 @@ export function selectMemories(home: string, named: string | null): readonly Mem
 }
 
 /**
- * Chooses the one memory that `action` applies to. `skipsPrograms` ignores the named memories that programs opened for
- * themselves.
+ * Chooses the one memory that the subcommand `action` applies to, and throws if the choice is ambiguous. With `skipsPrograms`,
+ * named memories that programs opened for their own use are not candidates.
  */
 export function chooseMemory(
   home: string,
@@ -53,6 +59,7 @@ export function chooseMemory(
   return candidates[0] ?? { options: { home }, stored: null };
 }
 
+/** Describes where a write goes. A write to the `universal` scope is only a proposal if the memory has a consensus group. */
 export function writeDestination({ options }: MemoryTarget, writesUniversal: boolean): Destination {
   const isProposed = writesUniversal && storedGroup(options) !== null;
   return { ...(options.host === undefined ? {} : { host: options.host }), ...(isProposed ? { proposed: true } : {}) };
@@ -62,7 +69,10 @@ export function isFleetMemory({ options }: MemoryTarget): boolean {
   return options.host?.startsWith('fleet-') === true;
 }
 
-/** Whether a long-running program has the memory open. Another CLI command does not count, because it closes it soon. */
+/**
+ * Whether a long-running program has the memory open. Another CLI command (a `brief` holder) does not count, because it will
+ * close the memory soon.
+ */
 export async function isServed({ options, stored }: MemoryTarget): Promise<boolean> {
   return stored !== null && stored.pid !== null && (await findHolder(options))?.brief === false;
 }
@@ -88,7 +98,10 @@ export async function expandScopeName(opened: MemoryAccess, scope: string): Prom
   return matches.length === 1 ? matches[0]! : scope;
 }
 
-/** Resolves a scope to its full name. Throws unless it is in `among`, or, without `among`, is a valid scope name. */
+/**
+ * Resolves a scope to its full name. If `among` is given, throws unless the scope is in that list. Otherwise throws unless it is
+ * a valid scope name.
+ */
 export async function findScope(opened: MemoryAccess, named: string | null, among?: readonly string[]): Promise<string | null> {
   if (named === null) return null;
   const scope = await expandScopeName(opened, named);

@@ -12,7 +12,8 @@ import { Resources } from '../resources.ts';
 const QUERY_MS = 10_000;
 
 /**
- * The connection for what covers every fleet of the database, such as halts and policy. It needs neither NATS nor a fleet name.
+ * The connection for data that applies to every fleet in the database, such as halts and policy. It needs neither NATS nor a
+ * fleet name.
  */
 export interface ControlPlane {
   readonly database: Database;
@@ -23,6 +24,7 @@ export interface ControlPlane {
 export class Cluster {
   readonly location: Location;
   readonly home: string | null;
+  /** Whether the state directory `home` belongs to a node of a cluster. */
   readonly isNode: boolean;
   readonly #address: ConnectClusterOptions;
   readonly #resources = new Resources();
@@ -32,6 +34,7 @@ export class Cluster {
     this.isNode = this.home !== null && recordPaths(this.home).length > 0;
   }
 
+  /** Opens the client for one fleet of the cluster. */
   link(): Promise<ClusterClient> {
     return this.#resources.get('link', () => connectCluster(this.#address));
   }

@@ -1,4 +1,7 @@
-/** A fleet in PostgreSQL as a `Deployment`. It reads the database, and asks a node only to change something. */
+/**
+ * Implements `Deployment`, the interface behind the operating commands, for a fleet whose state is in PostgreSQL. Reads go
+ * directly to the database. A running node is asked to make any change.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -59,6 +62,10 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
   };
 }
 
+/**
+ * Downloads the cluster's policy into a temporary directory, and calls `use` with it. `share` uploads the edited copy, and
+ * returns a problem if another command has changed the policy in the meantime.
+ */
 async function withPolicyCopy<T>({ database }: ControlPlane, use: (policy: StoredPolicy) => Promise<T>): Promise<T> {
   const { pullPolicy, pushPolicy } = await import('../../features/fleet/cluster/control/policy-mirror.ts');
   const { PolicyFiles } = await import('../../platform/policy/state.ts');

@@ -1,4 +1,9 @@
-/** Presents the partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters. */
+/**
+ * Presents the partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters.
+ *
+ * A flow is the engine that runs a fleet's agents. Partitions may be stored in several regions, and `unreadable` in a result
+ * describes the regions that could not be reached.
+ */
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../core/contracts/host.ts';
 import { readClusterApprovals, commandPartition } from '../../features/fleet/cluster/control/approvals.ts';
 import { openSigner } from '../../features/flow/signer.ts';
@@ -20,7 +25,8 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
   return {
     flows: [(await readClusterStatus(link)).flow],
     unreadable: await unreadRegions(link),
-    // The decision on a canary goes to the first partition, and the others follow it.
+    // Sends the decision on a canary to the first partition, which has the fleet's name. The other partitions adopt that
+    // decision.
     async decide(name, canary, to, by) {
       const result = await commandPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
       return result.ok ? { ok: true, value: 'live' } : result;
@@ -58,8 +64,10 @@ export async function openApprovals(cluster: Cluster, isShown: (id: string) => b
 }
 
 /**
- * Opens the dead letters of each partition. The first partition is named after the fleet; as user input, that name means all
- * partitions.
+ * Opens the dead letters of the partitions that `host` selects, or of all partitions if it is null.
+ *
+ * If `isWord` is true, `host` is user input and must match something. Otherwise it is an exact ledger name. The first partition
+ * has the same name as the fleet. When a user types that name, it selects all partitions.
  */
 export async function openLetters(link: ClusterClient, { host, isWord }: LetterQuery): Promise<LetterStores> {
   const fleet = link.fleet.name;

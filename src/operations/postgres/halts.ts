@@ -1,5 +1,8 @@
 /**
  * Implements `HaltControl` for a cluster. A halt is one signed order in the database, which every node applies and acknowledges.
+ *
+ * Each node also keeps a copy of the halts in its state directory, and a `HaltMirror` synchronizes that copy with the database.
+ * While the database is unreachable, a halt is ordered only locally, and is copied to the database later.
  */
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { SkeinError } from '../../core/kernel/index.ts';
@@ -35,6 +38,7 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       }
     },
     active,
+    /** Lists the cluster's halts and the local ones. Unless `keepsLocal` is set, local halts are first copied to the database. */
     async list(keepsLocal = false) {
       const local = await withMirror(cluster, async (mirror) => {
         if (!keepsLocal) await mirror.publish();
@@ -65,7 +69,8 @@ export function clusterHalts(cluster: Cluster): HaltControl {
         const outcome = changeOperators(record, operator, authority, ANY_KEY);
         return [outcome, record.read().authority === record.read().orders.at(-1)?.authority] as const;
       });
-      // No confirmation was counted, because this key may only halt.
+      // The operators did not change, and the change is not `waiting` for more confirmations either. So the key may only order
+      // halts.
       if (unwrap(changed).waiting === null && !isStored)
         throw failure('usage', 'changing the operators requires the key of an operator', 'repeat the command with --key FILE');
       return unwrap(changed);
@@ -73,6 +78,10 @@ export function clusterHalts(cluster: Cluster): HaltControl {
   };
 }
 
+/**
+ * Stores a halt order in the database, and waits for the nodes to acknowledge it. `onRecorded` is called once the order is
+ * durable, so that the caller knows whether a later error left a halt in force.
+ */
 async function order(
   cluster: Cluster,
   { key, ...asked }: HaltRequest,
@@ -93,7 +102,9 @@ async function order(
   const isMirrored = await withMirror(cluster, () => true);
   const nodes = await awaitAcknowledgements(database, appended.order.epoch);
   const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
+  // A global halt misses the work in the local state directory if that directory does not mirror the cluster's halts.
   const isMissed = isMirrored === null && home !== null && asked.scope === 'global' && isHomeBusy(home);
+  // A node sets `unknown` to the scopes that it has if the halt's scope matches none of them.
   const isUnknown = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
   const { resumeNeeds, roles } = resumeTerms(authority, operator.publicKey);
   return {
@@ -113,7 +124,10 @@ async function order(
   };
 }
 
-/** The fallback while the database is unreachable: halts the local state directory, whose node passes the halt on later. */
+/**
+ * The fallback while the database is unreachable: halts the local state directory, whose node copies the halt to the cluster
+ * later.
+ */
 async function orderLocally(
   { location, home, isNode }: Cluster,
   request: HaltRequest,
@@ -124,7 +138,8 @@ async function orderLocally(
     failure('missing', `nothing was halted: ${why}`, 'run skein halt in the home of each node', details);
   if (home === null || (!isNode && !isHomeBusy(home))) throw nothing([]);
   try {
-    // Drop the `unknown` warning: a node that has lost its lease has closed its partitions, so no scope would match.
+    // Drop `unknown`, the warning that the scope matched nothing. A node that cannot reach the database loses its lease and
+    // closes its partitions, so no scope would match.
     const { unknown: _unknown, ...report } = await directoryDeployment(location, home).halts.order(request, person);
     return { ...report, cluster: { reached: false, error: why } };
   } catch (error) {
@@ -132,6 +147,7 @@ async function orderLocally(
   }
 }
 
+/** Reports which nodes and scopes a halt could reach, and who could lift it. Changes nothing. */
 async function planHalt(cluster: Cluster): Promise<HaltPlan> {
   const { readOutlines } = await import('../../features/fleet/cluster/control/status.ts');
   const [link, { database, halts }] = await Promise.all([cluster.link(), cluster.control()]);

@@ -35,6 +35,10 @@ export async function readStatus(link: ClusterClient): Promise<FleetStatus> {
   return { ...read, kind: 'postgres', database: link.database.name, leaseMs: link.fleet.leaseMs, attention, nodes, policy };
 }
 
+/**
+ * Collects the nodes' problems. A problem that starts with the name of an alert rule becomes an alert, and any other becomes an
+ * item that needs an operator's `attention`.
+ */
 export async function readHealth(link: ClusterClient): Promise<Health> {
   const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]);
   const unowned = owners.filter(({ node }) => node === null).map(({ host }) => host);
@@ -53,7 +57,7 @@ export async function readHealth(link: ClusterClient): Promise<Health> {
   return { attention, alerts, unreadable: [] };
 }
 
-/** The samples of each node, with a `node` label. `skein_node_up` is 0 for one that does not answer. */
+/** Returns the metric samples of every node, with a `node` label added. `skein_node_up` is 0 for a node that does not answer. */
 export async function readMetrics(link: ClusterClient): Promise<Metrics> {
   const answers = await askNodes(link, await link.nodes(), 'metrics');
   const lines = answers.flatMap(({ node, answer }) =>

@@ -1,6 +1,9 @@
 /**
  * Validates the arguments of the methods of `Runs` (`Fleet` is its earlier name), so that a wrong type rejects with
  * `InvalidOptionError`.
+ *
+ * Each constant below is an `OptionRule` or a table of them. A rule takes a value and its name, and returns an error if the value
+ * is invalid, so `a ?? b` yields the first error. `is` has the functions that build rules.
  */
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
 import type { Fleet } from './types.ts';
@@ -12,6 +15,7 @@ const maybeText = is.optional(is.nullable(is.string));
 const options = is.optional(is.object);
 const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
 const count = is.number(-Infinity);
+/** An amount of money in millionths of a US dollar, or null. */
 const micros = is.nullable(is.rule('a whole number from 0', (value) => Number.isSafeInteger(value) && (value as number) >= 0));
 const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
 const pruneOptions: OptionRule = (value, name) => {
@@ -130,6 +134,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   resetAgent: { name: text },
 };
 
+/** Returns a copy of `fleet` whose methods check their arguments against `RULES` first. */
 export function withCheckedArguments(fleet: Fleet): Fleet {
   const methods = Object.entries(RULES).map(([name, rules]) => {
     const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;

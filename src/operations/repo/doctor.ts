@@ -26,11 +26,13 @@ import { EXTRAS } from './optional-packages.ts';
 import { MISSING_LEDGER_TEXT, findLedgerStores } from '../ledger/verify-all.ts';
 
 export interface Finding {
+  /** What was checked, such as `git` or `sandbox`. */
   readonly about: string;
   /**
-   * `passed`: no problem. `warning`: a warning, because Skein is limited or something awaits a person. `missing`: runs cannot start.
+   * `fit`: no problem. `less`: a warning, because Skein is limited or something awaits a person. `missing`: runs cannot start.
    */
   readonly state: 'fit' | 'less' | 'missing';
+  /** The result of the check, as text for the user. */
   readonly what: string;
   /** What to do, or '' if nothing is needed. */
   readonly next: string;
@@ -80,6 +82,7 @@ async function checkSandbox(): Promise<Finding> {
   return warning('sandbox', `${mode}: ${consequence} (${why})`, next);
 }
 
+/** Reports the free space for agents' clones, and warns if they are in a hidden directory that the user did not choose. */
 async function checkCache(): Promise<Finding> {
   const [cache, clones] = [cacheHome(), cloneHome()];
   const free = `${((await freeBytesAt(clones)) / 1e9).toFixed(0)} GB free`;
@@ -92,6 +95,10 @@ async function checkCache(): Promise<Finding> {
   return passed('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
 }
 
+/**
+ * Reports each agent CLI on PATH and its login. `seen` is where a login was found, or null. `hidden` is a cloud provider's
+ * credentials folder that the sandbox hides, or null.
+ */
 async function checkAgents(): Promise<readonly Finding[]> {
   const found = agentsOnPath(userPath(process.env)).map(({ name }) => ({ name, ...detectLogin(name, process.env) }));
   if (found.length === 0)
@@ -110,7 +117,7 @@ async function checkAgents(): Promise<readonly Finding[]> {
     if (hidden !== null)
       return passed(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
     if (seen !== null) return passed(name, `on PATH, login: ${seen}`);
-    // This is no warning on macOS, whose keychain cannot be inspected, or if another agent is ready to use.
+    // A missing login is not a warning on macOS, whose keychain cannot be inspected, or if another agent is ready to use.
     const what = 'on PATH, but no login was found';
     return process.platform === 'darwin' || ready.length > 0 ? passed(name, what) : warning(name, what, next);
   });
@@ -146,7 +153,9 @@ function checkOptionalPackages(cwd: string): Finding {
   );
 }
 
-/** The findings from preparing a run without tasks: its checks, its concurrency and its notes. */
+/**
+ * Turns a trial plan of a run without tasks into findings: the checks that it would run, its concurrency and the planner's notes.
+ */
 export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
   if (!prepared.ok) return [missing('run', prepared.problem)];
   const { spec, unavailable, notes } = prepared.value;
@@ -200,8 +209,8 @@ function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Fin
 }
 
 /**
- * Finds missing or unreadable stores of hosts other than runs, and the time of their newest commit. A killed host is no problem,
- * because it recovers when it is opened.
+ * Finds missing or unreadable stores of hosts other than runs, and the time of their newest commit. A host that was killed is not
+ * reported, because it recovers when it is opened.
  */
 function checkHostStores(
   places: ReturnType<typeof repositoryPlaces>,
@@ -229,6 +238,7 @@ function checkHostStores(
   return { stores: found, newest };
 }
 
+/** Keeps the first `SHOWN_MAX` findings, and replaces the rest by a count and the command that lists them all. */
 function limitFindings(findings: readonly Finding[], all: string): readonly Finding[] {
   const more = findings.length - SHOWN_MAX;
   return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), warning('more', `${more} more of the same kind`, all)];

@@ -14,6 +14,10 @@ import { prepareRun, withinDailyBudget } from './run-start.ts';
 const DRAFT_TIME_MS = 10 * 60_000;
 const TASK = 'Split a specification into tasks for coding agents (id: plan)';
 
+/**
+ * Has one agent turn the specification `options.from` into the task file `options.out`. The work is planned like a run with the
+ * single task `TASK`, which resolves the agent and its limits, but no run is started.
+ */
 export async function draftPlan(site: Site, request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>> {
   const { from, out = 'tasks.md', force = false, ...hooks } = options;
   if (request.agents?.length !== 1)

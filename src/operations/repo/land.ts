@@ -1,4 +1,7 @@
-/** Delivers the work of a run: to the checked-out branch, or as a pull request. */
+/**
+ * Delivers the work of a run: to the checked-out branch, or as a pull request. Deliveries and outward actions, which change
+ * something outside the machine, are recorded in the run's ledger. A `Site` is the repository with its paths and halts.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
@@ -15,7 +18,7 @@ import type {
 import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
 import { type Site, storedRun } from './run-records.ts';
 
-// Retries of a ledger write: a host that is starting or closing owns the store, but does not listen.
+// A ledger write is retried, because a host that is starting or closing owns the run's store but does not accept commands.
 const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
 const ACTIONS_PER_MESSAGE = 100;
@@ -24,6 +27,10 @@ type Entry =
   | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
   | { readonly kind: 'outward'; readonly outward: work.Outward };
 
+/**
+ * Lands a run, or the given tasks of it, on the checked-out branch. If `options.by` names a person, the landing is recorded in
+ * the ledger. An interrupted run, which has neither an owning process nor an end time, is refused in that case.
+ */
 export async function land(
   site: Site,
   run: string,
@@ -61,7 +68,10 @@ export async function recordSent(site: Site, run: string, all: readonly work.Out
   return [];
 }
 
-/** Appends an entry through the run's live host, or reopens the ended run to do so. Returns why that failed, or null. */
+/**
+ * Appends an entry through the run's live host, or reopens the ended run to do so. `entryBy` builds the entry from the resolved
+ * name of the person `by`. Returns null on success, and otherwise the reason for the failure.
+ */
 async function recordInLedger(site: Site, by: string, entryBy: (person: string) => Entry): Promise<string | null> {
   const { resolvePersonName, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
   const entry = entryBy(await resolvePersonName(site.repository, by));
@@ -140,6 +150,7 @@ function withNotes<T extends PullRequest>(result: T, notes: readonly string[]): 
   return { ...result, notes };
 }
 
+/** If `options.resolve` is set, returns the function that has the run resolve a merge conflict. */
 function resolverFor(site: Site, run: string, options: ResolveOptions): Resolver | undefined {
   if (options.resolve !== true) return undefined;
   // Loaded at the first conflict, because most landings have none.

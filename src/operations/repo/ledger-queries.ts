@@ -1,4 +1,7 @@
-/** Operations on the ledgers of a repository: verify, prove, replay, explain, fork and dead letters. */
+/**
+ * Operations on the ledgers of a repository: verify, prove, replay, explain, fork and dead letters. A `Site` is the repository
+ * with its paths (`places`) and halts. A `run` parameter is a run number or, for most functions, the name of any other ledger.
+ */
 import { stat } from 'node:fs/promises';
 import type { host } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
@@ -27,6 +30,7 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
       ? verifyRun(path, { ...options, witness, name: `run/${run}` })
       : verifyLedger(path, { ...options, witness });
     const [first, ...others] = value.findings;
+    // If the only finding is `unnamed`, the ledger is intact, but the checkpoint in `options.against` does not mention it.
     if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
     const what = `the saved checkpoint does not cover ${isRun ? `run ${run}` : run}: it is older, or from another repository`;
     return refuse('missing', what, [], `skein verify ${run}`);
@@ -63,6 +67,7 @@ export function replay(site: Site, run: string): Promise<Outcome<ReplayReport>> 
   );
 }
 
+/** Traces a halt, or a task or message of `run`. If `run` is '', all ledgers are searched for the message `subject`. */
 export async function explain(site: Site, run: string, subject: string): Promise<Outcome<Explanation>> {
   if (subject.startsWith('halt/')) return site.halts.explain(subject);
   if (run === '') return explainAcrossLedgers(site, subject);
@@ -80,6 +85,7 @@ async function explainAcrossLedgers(site: Site, message: string): Promise<Outcom
   }
 }
 
+/** Creates a new run from the state that the run `from` had at the ledger entry `entry`. */
 export async function fork(site: Site, from: string, entry: number): Promise<Outcome<ForkReport>> {
   const { stateAt, writeFork } = await import('../ledger/fork.ts');
   const state = await withLedger(site, from, () => stateAt(site.places, site.repository, from, entry));
@@ -111,7 +117,10 @@ export function decideLetter(site: Site, run: string, key: string, action: 'retr
   return retryOrDropLetter({ run, store: ledgerPath(site, run) }, key, action);
 }
 
-/** `name` is a run, a mesh, another host of this state directory, or the policy ledger. */
+/**
+ * Returns the path of the store that holds a ledger. `name` is a run, a mesh, another host of this state directory, or the policy
+ * ledger.
+ */
 function ledgerPath(site: Site, name: string): string {
   if (name === POLICY_LEDGER) return policyStore(site.places.home);
   if (/^mesh\/\d+$/.test(name)) return meshStore(site.places.home, name.slice('mesh/'.length));

@@ -38,6 +38,7 @@ export function openRuns(cwd: string, options: { readonly home?: string } = {}):
 /** The earlier name of `openRuns`. */
 export const openFleet: OpenFleet = (cwd, options = {}) => open('openFleet', cwd, options);
 
+/** Implements both public names. `caller` is the name to use in error messages. */
 async function open(caller: string, cwd: string, options: { readonly home?: string }): Promise<Outcome<Runs>> {
   checkArgument(caller, 'cwd', cwd, is.path);
   checkOptions(caller, options, { home: is.path });
@@ -47,7 +48,8 @@ async function open(caller: string, cwd: string, options: { readonly home?: stri
   const parent = dirname(path);
   if (basename(path) === '.skein' && existsSync(join(parent, '.git'))) {
     const opened = await openRepository(parent);
-    // A halt must work even where git is missing or refuses the repository.
+    // If the repository cannot be opened, go on to open the state directory alone: a halt must work even where git is missing or
+    // refuses the repository.
     if (opened.ok || !existsSync(path) || isRestoring(parent)) return opened;
   }
   if (isRestoring(parent, path)) {
@@ -74,9 +76,13 @@ async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
   return { ok: true, value: createRuns({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
 }
 
+/** The `Site` (repository, paths and halts) behind each `Runs` object. `Fleet` is the earlier name of `Runs`. */
 const sites = new WeakMap<Fleet, Site>();
 
-/** Returns a view of the same directory whose halt orders name the person for whom a server signs. */
+/**
+ * Returns a `Runs` for the same directory that attributes its halt orders to `person`. A server uses it to sign on a user's
+ * behalf.
+ */
 export function actingFor(fleet: Fleet, person: string): Fleet {
   const site = sites.get(fleet);
   return site === undefined ? fleet : createRuns({ ...site, halts: new Halts(site.places, person) });

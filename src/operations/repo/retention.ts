@@ -1,4 +1,4 @@
-/** Removes runs: one on request, or all that are old enough. */
+/** Removes runs: one on request, or all that are old enough. A `Site` is the repository with its paths (`places`) and halts. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { proposalsDirectory } from '../../features/memory/location.ts';
@@ -28,8 +28,13 @@ import {
   HOST_TIMEOUT_MS,
 } from './run-records.ts';
 
-const START_MS_MAX = 10 * 60_000; // a run writes its first record about a second after it gets its number
+// How long a run may lack its first record before it counts as killed; a start takes about a second.
+const START_MS_MAX = 10 * 60_000;
 
+/**
+ * Removes a run with its branch, workspaces and records. What outlives the run is saved first: its agents' results, its lessons
+ * for the repository's memory and its spending.
+ */
 export async function dropRun(
   site: Site,
   run: string,
@@ -102,13 +107,18 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   return { ok: true, value: null };
 }
 
+/**
+ * Removes the ended runs that are not among the newest `keep` and are older than `days`, and the runs that never started. Runs
+ * that a fleet started are left to that fleet. Returns the numbers of the removed runs.
+ */
 export async function pruneRuns(
   site: Site,
   options: { readonly keep: number; readonly days: number; readonly dryRun: boolean },
 ): Promise<readonly string[]> {
   const oldest = Date.now() - options.days * 24 * 60 * 60 * 1000;
   const pruned: string[] = [];
-  // Skip the runs of a fleet's coding agent: the fleet removes them itself, and may have hundreds open.
+  // Do not even read the runs of a fleet's coding agent, whose caller record has `calls`: the fleet removes them itself, and may
+  // have hundreds open.
   const rows = await listRuns(site, (run) => readCaller(site.places, run)?.calls === undefined);
   for (const [index, row] of rows.entries()) {
     const over = row.phase === 'finished' || row.phase === 'stopped';
@@ -124,7 +134,8 @@ export async function pruneRuns(
 async function neverStarted(site: Site, { run, phase }: RunRow): Promise<boolean> {
   if (phase !== 'unreadable') return false;
   const stored = await storedRun(site, run);
-  if (stored.ok || stored.problem.kind === 'missing') return false; // unreadable records are kept
+  // `missing` here means records that exist but cannot be read; they are kept.
+  if (stored.ok || stored.problem.kind === 'missing') return false;
   const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
   return claimedAt !== null && claimedAt < Date.now() - START_MS_MAX;
 }

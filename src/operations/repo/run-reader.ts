@@ -25,12 +25,14 @@ export interface RunSnapshot {
 }
 
 interface Cached<T> {
+  /** The result of `#stamp` when the value was cached. The value is current as long as the stamp is the same. */
   readonly stamp: string | null;
   readonly value: T;
 }
 
 /**
- * Caches a digest `T` of every run, so `T` should be small. Full snapshots are cached only for the few runs that were read last.
+ * Caches a summary `T` of every run, which the constructor's `digest` function computes, so `T` should be small. Full snapshots
+ * are cached only for the few runs that were read last.
  */
 export class RunReader<T> {
   readonly #site: Site;

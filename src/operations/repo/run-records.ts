@@ -34,12 +34,14 @@ export interface Site {
 }
 
 export interface StoredRun {
+  /** The run and its tasks, as parsed from the records. */
   readonly view: RunView;
+  /** The raw records. `reading.owner` is the id of the process that has the store open, or null if there is none. */
   readonly reading: StoreReading;
 }
 
 export const HOST_TIMEOUT_MS = 3000;
-const STARTING_MS = 30_000; // a younger run without a record is reported as starting, not as dead
+const STARTING_MS = 30_000; // a run without a record is reported as starting for this long, and as dead afterwards
 
 /** Lists the runs, newest first. */
 export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
@@ -139,7 +141,9 @@ export async function storedRun(site: Site, run: string): Promise<Outcome<Stored
   }
 }
 
-/** What a command needs in order to reach one run. */
+/**
+ * Returns what a command needs in order to act on one run: the repository, its paths, and a function that reads the run's state.
+ */
 export function runAccess(site: Site, run: string): Omit<ReviewSite, 'open'> {
   const read: ReviewSite['read'] = async () => {
     const stored = await storedRun(site, run);
@@ -182,7 +186,10 @@ export async function otherWorkingTrees(site: Site): Promise<readonly string[]> 
   return (await workingTrees(site.io, site.repository)).filter((top) => top !== site.repository);
 }
 
-/** Run numbers that have a branch, except those that belong to another working tree. */
+/**
+ * Returns the run numbers that are claimed in git, where a run reserves its number by creating a branch. Numbers that belong to
+ * another working tree of the repository are left out.
+ */
 async function claimedHere(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];
   const others = await otherWorkingTrees(site);

@@ -1,4 +1,9 @@
-/** Opens the host of a run: to start it, to resume it, or to apply a review decision. */
+/**
+ * Opens the host of a run: to start it, to resume it, or to apply a review decision.
+ *
+ * A `Site` is the repository with its paths (`places`) and halts. `Machines` are other computers on which the run's agents work.
+ * `site.halts.refusal` returns a problem if a halt covers one of the given scopes, and otherwise null.
+ */
 import type { work } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../features/run/workspace/io/repository/open.ts';
@@ -44,6 +49,10 @@ export async function prepareRun(site: Site, request: RunRequest): Promise<Outco
   return prepare(site.io, opened, request, (agents) => withReputations(site, agents));
 }
 
+/**
+ * Starts a prepared run: checks halts and disk space, removes old runs, allocates a number and a branch, and opens the host. If
+ * the start fails after the number was allocated, the run is removed again.
+ */
 export async function startRun(
   site: Site,
   prepared: Prepared,
@@ -89,8 +98,9 @@ export async function startRun(
     listen,
     machines: remoteMachines.value,
   });
-  if (!live.ok) await dropRun(site, run, { force: false }); // the run has no work yet
-  // Adds earlier runs to memory. After a failure the next run, or `skein memory`, tries again.
+  if (!live.ok) await dropRun(site, run, { force: false }); // safe, because the run has no work yet
+  // Adds the lessons of earlier runs to the repository's memory, in the background. If that fails, the next run or `skein memory`
+  // tries again.
   else
     void import('../../features/run/history/run-memory.ts')
       .then(({ rememberRuns }) => rememberRuns(site.repository))
@@ -98,6 +108,10 @@ export async function startRun(
   return live;
 }
 
+/**
+ * Starts a new session of a run that is not live. `changed` overrides its limits, and raising a limit may need an operator's
+ * `key`. `message` is a reply that the run receives as it resumes.
+ */
 export async function resumeRun(
   site: Site,
   run: string,
@@ -176,6 +190,7 @@ export async function resolver(site: Site, run: string, options: ResolveOptions)
   return createConflictResolver(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
 }
 
+/** Returns the access that a merge needs: it can read the run, and resume it with a message under the given cost limits. */
 function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null }: MergeOptions): ReplySite {
   const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
   return { ...site, ...runAccess(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
@@ -222,14 +237,20 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
   }
 }
 
-/** Earlier versions did not record the tree of the tip, which the checks need before the run continues. */
+/**
+ * Looks up the git tree of the run's latest commit (`tip`) if the run's record lacks it. Earlier versions did not record that
+ * tree, and the checks need it before the run continues.
+ */
 async function missingTipTree(site: Site, { tip, tipTree, spec }: work.RunRecord): Promise<Pick<work.Resume, 'tipTree'>> {
   if (tipTree !== undefined || tip === spec.base) return {};
   const found = await asUser(site.repository, ['git', 'rev-parse', '--verify', '--quiet', `${tip}^{tree}`]);
   return found.exitCode === 0 ? { tipTree: found.stdout.toString().trim() } : {};
 }
 
-/** Lowers the cost limit to what is left of the daily budget, if there is one. */
+/**
+ * Reserves the run's share of the daily budget `max`, and returns the limits with `costMax` lowered to fit that share. `spent` is
+ * what the run has cost so far. Without a daily budget, or if the agents are free, the limits are unchanged.
+ */
 export async function withinDailyBudget(
   site: Site,
   run: string,
@@ -253,6 +274,7 @@ export async function withinDailyBudget(
   return share.ok ? { ok: true, value: { ...limits, costMax: spent + share.value } } : share;
 }
 
+/** Applies the limits that a resume overrides. A null in `changed` keeps the previous value. */
 function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits {
   const costMax = changed.costMax ?? before.costMax;
   return {
@@ -275,6 +297,7 @@ async function openMachines(names: readonly string[], sandbox: work.RunSpec['san
   return RemoteMachines.open(names, { version: VERSION, sandbox });
 }
 
+/** Adds to the limits how many agents can work on the remote machines. */
 function withRemoteSlots(limits: work.Limits, machines: Machines | null): work.Limits {
   return machines === null ? limits : { ...limits, agentsElsewhere: machines.places };
 }

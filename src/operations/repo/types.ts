@@ -42,7 +42,7 @@ import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types
  * A run is named by its number, as a string. A `key` is the path of an operator's key file; null uses the repository's own key.
  */
 export interface Runs {
-  /** Halts, reduces or freezes a scope. Also works when no host is running or a host hangs. */
+  /** Orders a halt of a scope, at the level that `request` names. Also works when no host is running or a host hangs. */
   halt(request: HaltRequest): Promise<Outcome<HaltReport>>;
   /** Confirms lifting a halt. It is lifted once every required operator has confirmed. */
   resumeHalt(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>>;
@@ -54,9 +54,9 @@ export interface Runs {
   halts(): Promise<Outcome<readonly HaltRow[]>>;
   /** Lists the operators who may lift halts. */
   operators(key: string | null): Promise<Outcome<OperatorsReport>>;
-  /** Confirms a new set of operators. */
+  /** Confirms replacing the operators with those in `authority`. */
   setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>>;
-  /** Starts a test run, halts it and resumes it, and reports the result. */
+  /** Tests that halts work: starts a test run, halts it, resumes it, and reports the result. */
   drill(): Promise<Outcome<DrillReport>>;
   /** Absolute path of the top of the repository; without one, of the directory that contains `home`. */
   readonly repository: string;
@@ -65,8 +65,9 @@ export interface Runs {
   /** Reads the tasks, resolves agents and checks, and plans a run without starting it. */
   prepare(request: RunRequest): Promise<Outcome<Prepared>>;
   /**
-   * Has the one agent of `request` draft a task file from a specification, like `skein plan --from`. It works in a private clone, under the
-   * limits of `request`. Once an agent has started, the result is a `PlanDraft` with its cost, even if no valid draft came of it.
+   * Has an agent draft a task file from a specification, like `skein plan --from`. `request` must name exactly one agent, which
+   * works in a private clone under the limits of `request`. Once the agent has started, the result is a `PlanDraft` with the
+   * cost, even if no valid draft was produced.
    */
   draft(request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>>;
   /** Starts a prepared run in this process. `record` journals every input; `listen` serves metrics on a loopback port. */
@@ -102,8 +103,8 @@ export interface Runs {
   /** Lists the runs, newest first. */
   list(): Promise<readonly RunRow[]>;
   /**
-   * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the run's
-   * current tip. Resolves with the state after that; no agent is started.
+   * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the
+   * latest commit of the run's branch. Resolves with the run's state after that check. No agent is started.
    */
   review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
   /** Adds a task to a live run, in whichever process it runs. Resolves with the task once it is durable. */
@@ -116,14 +117,15 @@ export interface Runs {
   /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
   cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
   /**
-   * Sends a message to a task in any state, together with the edits in its checkout; `text` may be empty if there are edits. Its
-   * agent continues its session. Resolves once the reply is durable. A run that has ended is resumed in this process, under its
-   * own limits.
+   * Sends a message to a task in any state, together with any edits that a person made in the task's checkout (see `open`).
+   * `text` may be empty if there are edits. The task's agent continues its conversation. Resolves once the reply is durable. A
+   * run that has ended is resumed in this process, under the run's own limits.
    */
   reply(run: string, task: string, text: string, options?: ReplyOptions): Promise<Outcome<Replied>>;
   /**
-   * Merges a commit into the run's branch, as a follow-up of a task once that has landed. The task's agent starts only if there are
-   * conflicts or the checks fail. Resolves once the request is durable, and resumes the run like `reply`. Default `id`: made from the commit.
+   * Merges a commit into the run's branch. The merge is follow-up work for one of the run's tasks, and happens after that task
+   * has landed. The task's agent starts only if there are conflicts or the checks fail. Resolves once the request is durable. A
+   * run that has ended is resumed, as by `reply`. `options.id` defaults to an id derived from the commit.
    */
   merge(run: string, commit: string, options?: MergeOptions): Promise<Outcome<Merged>>;
   /** Creates or updates a checkout of a task's work for a person to edit. `reply` submits the edits. */
@@ -131,8 +133,9 @@ export interface Runs {
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
   /**
-   * Pushes the run's branch and opens or updates its pull request, keeping what people added to it. With a `text` of null, Skein writes it.
-   * Without a remote, or without both `gh` and a forge, returns the commands to do so.
+   * Pushes the run's branch and opens or updates its pull request, keeping what people added to the pull request. If `text` is
+   * null, Skein writes the title and body. If there is no remote, or neither the `gh` CLI nor a configured forge, returns the
+   * commands to run by hand instead.
    */
   publish(
     run: string,
@@ -140,17 +143,24 @@ export interface Runs {
     options?: PublishOptions,
   ): Promise<Outcome<PullRequest>>;
   /**
-   * Like `publish`, with a branch and a pull request for each of these tasks and those that they need; for every landed task if the list
-   * is empty. Each branch is checked before it is pushed. A task that fails has a `problem`, and the others are still published.
+   * Like `publish`, but creates a separate branch and pull request for each of `tasks` and for the tasks that they depend on. An
+   * empty list means every landed task. Each branch is checked before it is pushed. If a task fails, its result has a `problem`,
+   * and the other tasks are still published.
    */
   publishTasks(run: string, tasks: readonly string[], options?: PublishOptions): Promise<Outcome<readonly TaskPullRequest[]>>;
   /** Removes a run with its branch and refs. Fails for a live run and, without `force`, for one with unmerged or held changes. */
   drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
   /** Removes ended runs that are not among the newest `keep` and are older than `days`, and returns their numbers. `dryRun` only lists them. */
   prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]>;
-  /** The card and reputation of every agent that has worked here, and of the `configured` ones. `skein.yaml` is not read. */
+  /**
+   * Returns the description (card) and reputation of every agent that has worked in this repository, and of the `configured`
+   * agents. `skein.yaml` is not read.
+   */
   agents(configured?: readonly AgentChoice[]): Promise<Outcome<AgentList>>;
-  /** Stops counting an agent's earlier attempts, and returns how many those were. Fails if it never had any. */
+  /**
+   * Resets an agent's reputation, so that its earlier attempts no longer count. Returns the number of those attempts. Fails if
+   * the agent never made an attempt.
+   */
   resetAgent(name: string): Promise<Outcome<{ readonly attempts: number }>>;
 }
 

@@ -19,7 +19,10 @@ const BY_TICKET = { orderingKey: 'ticket' } as const;
 /** Polls the tracker for changes. The result is the pause until the next poll, in milliseconds. */
 export const Poll: Contract<object, number> = defineContract('watch.intent.poll.v1', Type.Object({}), { result: Type.Number() });
 
-/** The ticket or its pull request may have changed. With `isLocal`, only its run has. */
+/**
+ * Signals that the ticket or its pull request may have changed. `isLocal` means that only the ticket's run on this machine has
+ * changed.
+ */
 export const Changed: Contract<{ ticket: string; isLocal?: boolean }> = defineContract(
   'watch.event.changed.v1',
   Type.Object({ ticket, isLocal: Type.Optional(Type.Boolean()) }),
@@ -32,7 +35,10 @@ export const Remind: Contract<{ ticket: string; afterMs: number }> = defineContr
   Type.Object({ ticket, afterMs: Type.Number() }),
 );
 
-/** One call of the coding agent. It is an input of the fleet, so it can be cancelled and explained by itself. */
+/**
+ * Requests one call of the coding agent. It is sent to the fleet as a new input, so that it can be cancelled and explained
+ * separately from the message that caused it. `key` matches it with its `Worked` result.
+ */
 export const Work: Contract<{ ticket: string; key: string; request: CodingRequest }> = defineContract(
   'watch.intent.work.v1',
   Type.Object({ ticket, key: Type.String(), request: Type.Unsafe<CodingRequest>({ type: 'object' }) }),
@@ -42,7 +48,7 @@ export const Work: Contract<{ ticket: string; key: string; request: CodingReques
 /** The `key` of a `Work` that a person has sent from the console. */
 export const FROM_PERSON = 'person';
 
-/** The result of the `Work` with this key. */
+/** The result of the `Work` with the same `key`: the coding agent's report (`verdict`), or an error. */
 export const Worked: Contract<{ ticket: string; key: string; verdict?: CodingVerdict; error?: string }> = defineContract(
   'watch.event.worked.v1',
   Type.Object({
@@ -64,9 +70,9 @@ export interface TicketStatus {
   summary: string;
   /** The agent's question, the reasons for a hold, or an error. May be empty. */
   detail: string;
-  /** The ticket's run, once there is a verdict. */
+  /** The number of the ticket's run, once the coding agent has reported a result. */
   run: string | null;
-  /** The id of its latest call of the coding agent, for `skein explain`. */
+  /** The message id of the ticket's latest `Work`, for `skein explain`. */
   work: string | null;
   /** The URL of its pull request. */
   pullRequest: string | null;

@@ -1,9 +1,11 @@
 /**
- * Decides what `skein watch` does next for an active ticket. It is a pure function of the stored state and the latest
- * observation.
+ * Decides what `skein watch` does next for an active ticket. It is a pure function of the ticket's stored state and the latest
+ * `Observation`, which is what was just read from the ticket and its pull request.
  *
- * A round is one call of the coding agent. An action's `handles` lists the inputs, such as comments, that it marks as handled.
- * Only the text of trusted authors reaches the agent; `withheld` is text that was kept from it.
+ * A round is one call of the coding agent, and a `verdict` here is the agent's report from its last round. A remark is a comment
+ * or review by a trusted person, and may carry the command `/skein retry` or `/skein approve`. Only trusted text reaches the
+ * agent: text that someone else may have edited is `withheld`. An action's `handles` lists the inputs, such as remarks, that it
+ * marks as handled. The forge is the service that hosts the pull request, such as GitHub.
  */
 import { work } from '../../core/contracts/index.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
@@ -14,7 +16,9 @@ import type { Handled, TicketState } from './ticket-state.ts';
 import { editText, remarkText, type Status } from './ticket-text.ts';
 
 export interface Rules {
+  /** `true` merges after passing CI or an approving review, `'approved'` only after a review, and `false` never. */
   readonly merge: boolean | 'approved';
+  /** The most feedback rounds on a pull request before a person must comment `/skein retry`. */
   readonly rounds: number;
   readonly hasForge: boolean;
 }
@@ -26,9 +30,11 @@ export interface RoundAction {
   readonly task?: NonNullable<TicketState['task']>;
   readonly reply?: { readonly text: string; readonly by: string };
   readonly approve?: { readonly by: string; readonly change: string };
+  /** Asks the agent to bring the branch up to date, to resolve a merge conflict. */
   readonly update?: true;
   /** The failed checks to report to the agent. */
   readonly failed?: readonly CommitCheck[];
+  /** Whether the round counts towards `Rules.rounds`. */
   readonly isFeedback?: boolean;
 }
 
@@ -45,12 +51,17 @@ export type Action =
 const TITLE_CHARS_MAX = 200;
 const SEPARATOR = '\n\n';
 
+/**
+ * Returns the first action that applies, in this order: report withheld text, accept a retry, start the task, publish new work,
+ * start a round for new input, merge, and wait.
+ */
 export function nextAction(state: TicketState, observation: Observation, rules: Rules): Action {
   const { verdict, handled } = state;
   const { pull } = observation;
   const unhandled = observation.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
   if (state.round !== null) return wait({ state: 'working' });
   const handledIds = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
+  // Withheld text that the agent did not already receive before it was edited.
   const missed = observation.withheld.filter(({ id }) => !handledIds.includes(id));
   // Before the first round, a withheld description (`at` is null) is reported by the ticket's status instead.
   const withheld = missed.find((one) => !handledIds.includes(reportId(one)) && (one.at !== null || state.task !== null));
@@ -63,6 +74,7 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   if (verdict === null || state.isInterrupted)
     return roundForComments(state, observation, unhandled) ?? { is: 'round', handles: {} };
 
+  // A hash of what the pull request should show, to compare with what was last published.
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   // Publish new work first, and discard earlier approvals: an approval counts only for what was published before it.
   if (rules.hasForge && verdict.commit !== null && content !== state.published)
@@ -80,6 +92,7 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
     observation.runVersion !== handled.runVersion
   )
     return { is: 'round', handles: { runVersion: observation.runVersion } };
+  // Someone else has pushed to the branch: `state.heads` has the commits that Skein pushed.
   if (pull !== null && !state.heads.includes(pull.head) && pull.head !== handled.pushedHead)
     return { is: 'round', handles: { pushedHead: pull.head } };
 
@@ -98,7 +111,10 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
 }
 
-/** Starts the task. If an untrusted author wrote the ticket, the comments of trusted people are the whole task. */
+/**
+ * Starts the task. If an untrusted author wrote the ticket, `description` is null, and the comments of trusted people are the
+ * whole task.
+ */
 function firstRound({ description, blockers, withheld }: Observation, unhandled: readonly Remark[]): Action {
   if (blockers.length > 0) return wait({ state: 'blocked', blockers });
   const remarks = unhandled.filter(isMessage);
@@ -170,11 +186,13 @@ function mergeObstacle(
   if (pull.hasConflict) return 'a conflict to be resolved';
   if (blockers.length > 0) return 'the tickets that block it';
   if (pull.checks.some(({ state }) => state !== 'passed')) return 'CI to pass';
+  // A comment was withheld, and no trusted remark has followed it.
   if (missed.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
     return 'a new comment in place of the edited one';
   const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
   const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
   if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
+  // An approval that is still unhandled came after the last publication, so it covers the current commit.
   if (latest.some((one) => unhandled.includes(one))) return null;
   // Require a review if the agent only answered a comment, which may not settle it, or if someone else, possibly untrusted,
   // pushed to the branch.
@@ -187,6 +205,7 @@ function wait(status: Status): Action {
   return { is: 'wait', status };
 }
 
+/** The id that is stored as handled once the withheld text has been reported on the ticket. */
 function reportId({ id }: Withheld): string {
   return `${id}/withheld`;
 }

@@ -1,6 +1,9 @@
 /**
  * Reads a ticket and its pull request for `skein watch`, and drops all text that is not from named people: the accounts that are
  * configured to steer work. No other module reads tickets, so untrusted text never reaches the agent.
+ *
+ * The tracker is the service that has the tickets, and the forge is the one that has the pull requests. The `authors` of a text
+ * are its writer, followed by anyone who edited it.
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from '../../features/forges/index.ts';
@@ -15,7 +18,7 @@ export type TaskTicket = Ticket & Pick<CodingRequest, 'attributes'>;
 export interface Remark extends Omit<Comment, 'authors'> {
   readonly by: string;
   readonly command?: 'retry' | 'approve';
-  /** The held change that `approve` names. */
+  /** The hash, or a prefix of it, of the held change that `/skein approve` names. */
   readonly change?: string;
 }
 
@@ -41,15 +44,17 @@ export interface Observation {
   readonly stranger: string | null;
   /** The title and description, or null if someone who is not a named person wrote or edited them. */
   readonly description: Description | null;
+  /** The text by which a pull request's description refers to the ticket. */
   readonly reference: string;
   readonly url?: string;
+  /** The open tickets that block this one. */
   readonly blockers: readonly string[];
   readonly attributes?: NonNullable<TaskTicket['attributes']>;
   /** The remarks on the ticket and the pull request, oldest first. */
   readonly remarks: readonly Remark[];
   readonly withheld: readonly Withheld[];
   readonly pull: Omit<ForgePullRequest, 'comments'> | null;
-  /** The version of the ticket's run, if it is on this machine. */
+  /** A value that changes whenever the ticket's run does. Null if the run is not on this machine. */
   readonly runVersion: string | null;
 }
 
@@ -85,7 +90,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     blockers: ticket?.blockers ?? [],
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
     remarks: all.flatMap((one) => {
-      // Editing a request for changes does not withdraw it.
+      // A request for changes stays in force even if someone else edits it. Only its text is dropped.
       if (isWithheld(one) && one.review === 'changes-requested') return parseRemarks({ ...one, text: '' });
       return isTrusted(one) ? parseRemarks(one) : [];
     }),

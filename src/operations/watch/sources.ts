@@ -16,6 +16,7 @@ import type { WatchOptions } from './watch-fleet.ts';
 type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface WatchSources extends Pick<WatchOptions, 'tickets' | 'forge' | 'people' | 'base' | 'remote'> {
+  /** The API clients of the forge and of Linear, as far as they are used. */
   readonly clients: readonly ServiceClient[];
   /** A description of where the tickets come from. */
   readonly origin: string;
@@ -34,7 +35,8 @@ export async function openWatchSources(
   isClustered: boolean,
 ): Promise<WatchSources> {
   const { tickets: source, merge = false } = watch;
-  // Normalize pasted text, which can look identical to the service's label or account and yet match nothing.
+  // Normalize the label and the account names. A pasted value can look right and yet match nothing, because of a non-breaking
+  // space, another Unicode form or a leading `@`.
   const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
   const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
   const team = /^linear:(.+)$/.exec(source ?? '')?.[1];
@@ -48,6 +50,7 @@ export async function openWatchSources(
     throw refused('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
   if (isFile && !existsSync(resolve(repository, source)))
     throw refused(`there is no task file ${source}`, 'correct "watch.tickets"');
+  // Agents must not read token files. The sandbox hides a file's whole directory, and `directory` is null if it cannot.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
   if (exposed !== undefined)
     throw failure(
@@ -77,6 +80,7 @@ export async function openWatchSources(
       if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
     });
   const doneFile = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
+  // The last two segments of the remote's URL, such as `owner/repository`.
   const path = remoteUrl
     .toLowerCase()
     .replace(/(\.git)?\/*$/, '')

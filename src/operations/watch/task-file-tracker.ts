@@ -11,9 +11,11 @@ import { readTasks } from '../../features/run/index.ts';
 import type { TaskTicket } from './observation.ts';
 
 /**
- * The author of these tickets, trusted because writing the file needs access. The space keeps it distinct from any forge account.
+ * The author name of these tickets. It is trusted, because only someone with write access can change the file. The space in the
+ * name keeps it distinct from any account on a forge such as GitHub.
  */
 export const FILE_AUTHOR = 'task file';
+/** Matches the errors of `readTasks` that only mean that there are no tasks. */
 const NO_TASKS = /the file (?:is empty|contains no task|has no task)|no Markdown file in the folder/;
 
 /** `doneFile` has the ids of the merged tasks, one per line. */

@@ -8,11 +8,13 @@ export interface Handled {
   readonly description?: Description;
   /** The ids of the handled comments and reviews. */
   readonly remarks?: readonly string[];
-  /** The commit whose CI failure the agent was given. `conflictHead` is the same for a merge conflict. */
+  /** The last commit whose CI failure was reported to the agent. */
   readonly failedHead?: string | null;
+  /** The last commit whose merge conflict was reported to the agent. */
   readonly conflictHead?: string | null;
-  /** The version of the run that was last picked up. `pushedHead` is the last commit from someone else that was merged. */
+  /** The version of the ticket's run for which a round was last started. The version changes whenever the run does. */
   readonly runVersion?: string;
+  /** The last commit that someone else pushed to the ticket's branch and that a round merged. */
   readonly pushedHead?: string;
 }
 
@@ -20,6 +22,7 @@ export interface Handled {
 export interface Round {
   /** The id of the round's `Work` message, by which it can be cancelled. */
   readonly message: string;
+  /** The key that matches the round with its result, the `Worked` message. */
   readonly key: string;
   readonly handles: Handled;
 }
@@ -27,10 +30,12 @@ export interface Round {
 export interface TicketState {
   /** The title and text that the task starts with, also after a restart on another node. Null until the first round. */
   readonly task: { readonly title: string; readonly text: string } | null;
+  /** The round in progress, if any. */
   readonly round: Round | null;
   /** The id of the latest round's message. */
   readonly work: string | null;
   readonly handled: Handled;
+  /** The coding agent's report from the last successful round. */
   readonly verdict: CodingVerdict | null;
   /** The commits that were pushed for the ticket, newest last. A forge may still show an earlier one just after a push. */
   readonly heads: readonly string[];
@@ -39,7 +44,7 @@ export interface TicketState {
   readonly published: string;
   /** The number of feedback rounds on the pull request since the last `/skein retry`. */
   readonly feedbackRounds: number;
-  /** The error for which the ticket waits for `/skein retry`, or null. */
+  /** The error that has stopped work on the ticket until someone comments `/skein retry`, or null. */
   readonly failure: string | null;
   /** Whether `/skein retry` was accepted and no round has started since. */
   readonly isRetried: boolean;
@@ -49,7 +54,7 @@ export interface TicketState {
   readonly mergeRefusals: number;
   /** A key for the status that was last written to the ticket, so that it is not written again. */
   readonly shown: string;
-  /** The same status, for the console's task board. */
+  /** The status that was last written, as the console's task board shows it. */
   readonly card?: {
     readonly title: string;
     readonly url: string;
@@ -57,8 +62,9 @@ export interface TicketState {
     readonly summary: string;
     readonly at: number;
   };
-  /** When the ticket was closed or lost its label. `mergedAt` is when its pull request was seen merged. */
+  /** When the ticket was closed or lost its label. */
   readonly stoppedAt: number | null;
+  /** When the ticket's pull request was first seen as merged. */
   readonly mergedAt: number | null;
 }
 

@@ -27,6 +27,7 @@ export interface StatusText {
 export const CHECKS_REPORTED_MAX = 4;
 const RETRY = 'comment `/skein retry`';
 
+/** Describes a ticket's status for people. `verdict` is the coding agent's latest report. */
 export function statusText(status: Status, { verdict, pull }: TicketState, branch: string): StatusText {
   const text = (summary: string, detail = '', next = ''): StatusText => ({ summary, detail, next });
   switch (status.state) {
@@ -73,8 +74,8 @@ export function statusText(status: Status, { verdict, pull }: TicketState, branc
 }
 
 /**
- * The status comment, which is edited in place. A request for action gets a comment of its own, because edits send no
- * notifications.
+ * The status comment, which is edited in place. Edits send no notifications, so when a person has to act, `requestComment` is
+ * posted as a separate comment.
  */
 export function statusComment({ summary, detail, next }: StatusText, { pull, verdict }: TicketState): string {
   const facts = [
@@ -108,8 +109,8 @@ export function editText({ title, text }: Description): string {
 }
 
 /**
- * The reply that reports failed CI checks. `logs` belong to the first checks in `failed`. Each gets an equal share of the reply,
- * filled with the end of its output.
+ * The message that reports failed CI checks to the agent. `logs[i]` is the log of `failed[i]`, and checks beyond `logs` are only
+ * counted. Each log gets an equal share of the message's length limit. A longer log is cut to its end.
  */
 export function failureText(failed: readonly CommitCheck[], logs: readonly (string | null)[]): string {
   const share = Math.floor((work.REPLY_CHARS_MAX - 500) / logs.length) - 250;

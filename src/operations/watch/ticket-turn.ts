@@ -1,6 +1,9 @@
 /**
  * Brings one ticket of `skein watch` up to date: reads it, and carries out what `nextAction` decides. Each effect is a durable
- * step that is safe to repeat. A round is one call of the coding agent.
+ * step that is safe to repeat.
+ *
+ * A turn is one such update. A round is one call of the coding agent, whose report is the `verdict`. The `tracker` is the service
+ * that has the tickets, and the `forge` is the one that has the pull requests.
  */
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { RunningFleet } from '../../features/fleet/index.ts';
@@ -14,14 +17,16 @@ import { NEW_TICKET, type TicketState, withHandled } from './ticket-state.ts';
 import * as text from './ticket-text.ts';
 
 export interface Service extends Sources, Rules {
+  /** The branch that pull requests are merged into. */
   readonly base: string;
   readonly fleet: () => Promise<Pick<RunningFleet, 'send' | 'cancel'>>;
 }
 
-/** A ticket that is reopened within this time continues its session. */
+/** How long a stopped ticket's work is kept. If the ticket is reopened within this time, the agent continues where it stopped. */
 const KEEP_STOPPED_MS = 86_400_000;
 /** A tracker may show a ticket as open for a moment after it was closed. */
 const SETTLE_MS = 60_000;
+/** The pauses before each new try of a merge that did not succeed. */
 const MERGE_PAUSES_MS = [2_000, 8_000, 30_000, 120_000, 480_000];
 
 export class TicketTurn {
@@ -39,6 +44,8 @@ export class TicketTurn {
   async run(): Promise<TicketState | null> {
     let observation = await this.#observe();
     this.#about = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
+    // A merged ticket that is still active after `SETTLE_MS` was reopened, and starts again as a new ticket. If Skein failed to
+    // close it, it starts again only after `/skein retry`.
     if (this.#state.mergedAt !== null) {
       if (!observation.isActive) return null;
       if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS) return this.#state;
@@ -88,7 +95,7 @@ export class TicketTurn {
         const pull = await this.#write('publish', async () =>
           known !== null && (await forge!.read(known.number)).state !== 'open' ? null : forge!.publish(draft),
         );
-        if (pull === null) return null; // the next poll finds it closed
+        if (pull === null) return null; // the pull request is no longer open, which the next poll will see
         if (pull instanceof Error) this.#update({ failure: pull.message });
         else this.#update({ pull: { number: pull.number, url: pull.url }, published: action.content });
         return pull instanceof Error ? observation : this.#observe();
@@ -126,6 +133,10 @@ export class TicketTurn {
     });
   }
 
+  /**
+   * Tries to merge the pull request. The step's outcome is null if it is merged, '' if a merge is no longer the next action, and
+   * otherwise the forge's reason for refusing.
+   */
   async #merge(head: string): Promise<void> {
     const { pull, mergeRefusals } = this.#state;
     const outcome = await this.#write('merge', async () => {
@@ -142,6 +153,7 @@ export class TicketTurn {
     if (outcome !== '') await this.#publishStatus({ state: 'in-review', obstacle: '', refusal: errorMessage(outcome) });
   }
 
+  /** Ends a merged ticket: closes it, and has the coding agent remove its task and branch. */
   async #finish(): Promise<TicketState> {
     await this.#cancelRound();
     await this.#publishStatus({ state: 'merged' });
@@ -154,6 +166,10 @@ export class TicketTurn {
     return this.#remind(SETTLE_MS);
   }
 
+  /**
+   * Handles a ticket that is not active. Its round is cancelled at once, and its work is removed after `KEEP_STOPPED_MS`.
+   * `stranger` is the account that labelled the ticket, if that account may not start work.
+   */
   async #stop({ stranger }: Observation): Promise<TicketState | null> {
     const { task, stoppedAt, shown } = this.#state;
     if (task === null) {
@@ -179,6 +195,9 @@ export class TicketTurn {
     this.#update({ round: null, isInterrupted: round !== null || this.#state.isInterrupted });
   }
 
+  /**
+   * Sends a request for this ticket's task to the coding agent. Returns the message's id, and the key that its result will have.
+   */
   #send(request: Partial<CodingRequest>): Promise<{ readonly message: string; readonly key: string }> {
     const fullRequest = { task: taskKey(this.#id), ...this.#state.task!, branch: ticketBranch(this.#id), ...request };
     const send = async ({ idempotencyKey: key }: Step): Promise<{ message: string; key: string }> => {
@@ -188,6 +207,7 @@ export class TicketTurn {
     return this.#ctx.step(request.forget === true ? 'clean up' : 'start work', send, RETRY_FOREVER);
   }
 
+  /** Writes the status to the ticket and emits `StatusChanged`, unless the same status is already shown. */
   async #publishStatus(status: text.Status): Promise<void> {
     const [id, state, { tracker }] = [this.#id, this.#state, this.#service];
     const statusParts = text.statusText(status, state, ticketBranch(id));
@@ -223,7 +243,10 @@ export class TicketTurn {
     return this.#ctx.step('read', read, RETRY_FOREVER);
   }
 
-  /** Runs a forge call as a step. A refusal is returned instead of thrown, so that it does not undo the rest of the turn. */
+  /**
+   * Runs a call of the forge or the tracker as a step. If the service refuses, the error is returned instead of thrown, so that
+   * it does not undo the rest of the turn.
+   */
   #write<T>(name: string, write: () => Promise<T>): Promise<T | Error> {
     const refusal = (error: unknown): Error => {
       if (isRefusal(error)) return new Error(error.message);
@@ -236,6 +259,7 @@ export class TicketTurn {
     return command === 'retry' && this.#state.handled.remarks?.includes(id) !== true;
   }
 
+  /** Schedules another turn for this ticket, and returns the current state. */
   #remind(afterMs: number): TicketState {
     this.#ctx.emit(Remind, { ticket: this.#id, afterMs });
     return this.#state;

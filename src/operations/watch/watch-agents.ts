@@ -12,7 +12,10 @@ import { ticketBranch, taskKey } from './observation.ts';
 import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
 import type { Service } from './ticket-turn.ts';
 
-/** For each ticket: a hash of its state in the tracker and the forge, and the version of its run. */
+/**
+ * One entry per ticket. `remote` is a hash of its state in the ticket tracker and of its pull request, and `local` is the version
+ * of its run on this machine. A difference in either means that the ticket has changed.
+ */
 type Versions = readonly (readonly [ticket: string, remote: string, local: string])[];
 
 /** Queues are unbounded: a full one would block the polls, and a closed ticket would go unnoticed. */
@@ -34,6 +37,8 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
   });
 
   const options = { inputs: [Changed, Worked], outputs: [Changed, Remind, StatusChanged], state: NEW_TICKET, ...UNBOUNDED };
+  // A message without `key` is a `Changed`, which updates the ticket. A message with `key` is a `Worked`: the result of a round,
+  // with the coding agent's report in `verdict`.
   const tickets = agent('ticket', { ...options, concurrency: TICKETS_AT_ONCE }, async (message, context) => {
     const ctx = context as AgentContext<TicketState>;
     const { round } = ctx.state;
@@ -51,7 +56,8 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
       );
       ctx.emit(Changed, { ticket: message.ticket });
     } else if (message.key === FROM_PERSON && round === null && ctx.state.task !== null) {
-      // A person continued the task from the console. The next round fetches the new verdict, as an already queued one would.
+      // A person has continued the task from the console, so the stored verdict is out of date. `isInterrupted` makes the next
+      // turn start a round that fetches the new verdict.
       ctx.setState({ ...ctx.state, isInterrupted: true, failure: message.error ?? null });
       ctx.emit(Changed, { ticket: message.ticket });
     }
@@ -84,7 +90,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
 
 /**
  * Lists the tickets that changed or disappeared. Full listings are compared, so nothing is missed after downtime. Only the
- * difference is stored.
+ * difference is returned, which keeps the step's stored result small.
  */
 async function compare(
   { tracker, forge, runVersions, people, merge, rounds }: Service,

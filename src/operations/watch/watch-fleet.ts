@@ -16,7 +16,9 @@ export interface WatchOptions extends Pick<CodingAgentOptions, 'repository' | 'a
   readonly base: string;
   /** Where the tickets come from. */
   readonly tickets: Tracker;
-  /** Where the pull requests go. Without it, a ticket ends as a branch of the remote. */
+  /**
+   * The service that hosts the pull requests, such as GitHub. Without a forge, a ticket's result is only a branch on the remote.
+   */
   readonly forge?: Forge;
   /**
    * The named people: the accounts that may start and steer work, matched case-insensitively. Everyone else's text is dropped.
@@ -26,7 +28,10 @@ export interface WatchOptions extends Pick<CodingAgentOptions, 'repository' | 'a
   readonly name?: string;
   /** `true` merges once CI has passed or a named person has approved, and `approved` always waits for that person. Default: false. */
   readonly merge?: boolean | 'approved';
-  /** How often the agent gets feedback on one pull request before a person has to allow more. Default: 5. */
+  /**
+   * The most rounds of feedback, such as comments or CI failures, that the agent gets on one pull request before a person has to
+   * allow more. Default: 5.
+   */
   readonly rounds?: number;
   /** The most that one ticket may cost. Default: 5. */
   readonly maxCostUsd?: number;
@@ -57,7 +62,7 @@ const RULES = {
   dailyBudgetUsd: is.number(0, 1_000_000),
   intervalMs: (value: unknown, name: string) => (typeof value === 'function' ? null : is.number(1, DAY_MS)(value, name)),
   onStatus: is.function,
-  // Checked by `codingAgent` and `fleet`.
+  // The remaining options are validated by `codingAgent` and `fleet`.
   name: is.anything,
   repository: is.anything,
   agent: is.anything,
@@ -75,7 +80,8 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
   const { dailyBudgetUsd = WATCH_DEFAULTS.dailyBudgetUsd, intervalMs = WATCH_DEFAULTS.intervalMs, ...coding } = others;
   if (merge !== false && forge === undefined) throw new InvalidOptionError('watchFleet: "merge" needs a "forge"');
   const credentials = forge === undefined ? {} : { gitEnvironment: () => forge.gitEnvironment() };
-  // A budget of the whole fleet would also pause the agents that publish results and notice closed tickets.
+  // The daily budget is set on the coding agent alone. A budget for the whole fleet would also pause the agents that publish
+  // results and notice closed tickets.
   const coder = codingAgent('coder', { ...coding, ...credentials, maxCostUsd, budget: { usd: dailyBudgetUsd, perMs: DAY_MS } });
   let opening: Promise<RunningFleet>;
   const service: Service = {
@@ -117,8 +123,8 @@ export function withinRateLimits(intervalMs: number, clients: readonly ServiceCl
 }
 
 /**
- * Polls until stopped. Only one poll is in flight, so none pile up during a halt or an outage. The nodes of a cluster use the
- * same idempotency keys, so their polls are deduplicated.
+ * Polls until stopped. Only one poll is in flight, so none pile up during a halt or an outage. A poll's idempotency key names the
+ * current interval of time. All nodes of a cluster therefore compute the same key, and their polls are deduplicated.
  */
 async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: number): Promise<void> {
   for (
