@@ -1,17 +1,22 @@
 /** The types of scatter-gather: one request goes to many members, and their answers are collected until a quorum is reached. */
 import type { TraceContext } from '../core/ports/index.ts';
 
-/** A share of the invited members, above 0 and up to 1 and rounded up, or a number of them. */
+/**
+ * An amount relative to the invited members: either a fraction above 0 and up to 1, which is rounded up, or an absolute `count`.
+ */
 export type GatherAmount = number | { readonly count: number };
 
 /** The options of `mesh.gather`. `R` is the contract's result. */
 export interface GatherOptions<R = unknown> {
   /**
-   * How many answers are enough, such as `0.95` or `{ count: 3 }`. The gather ends as soon as they have arrived or no longer can.
-   * Default: all, and a failure does not end the gather early.
+   * How many answers are enough, such as `0.95` or `{ count: 3 }`. The gather ends as soon as that many have arrived, or as soon
+   * as the quorum has become impossible. By default the gather waits for all members, even after one has failed.
    */
   readonly quorum?: GatherAmount;
-  /** Only answers for which this returns equal JSON count towards one quorum. Undefined agrees with nothing. */
+  /**
+   * Requires the answers of the quorum to agree. Two answers agree if this function returns equal JSON for both. An answer for
+   * which it returns undefined agrees with no other.
+   */
   readonly agreeOn?: (answer: R) => unknown;
   /** How long to wait for the quorum, in milliseconds. Default: 60,000. */
   readonly timeoutMs?: number;
@@ -21,9 +26,15 @@ export interface GatherOptions<R = unknown> {
   readonly members?: readonly string[];
   /** Invites only the members that have all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** From 0 (background) to 3 (critical). With it, the gather obeys circuit breakers and degraded modes. Default: it ignores both. */
+  /**
+   * The priority, from 0 (background) to 3 (critical). A gather with a priority is subject to the mesh's overload protection: its
+   * circuit breakers, and the degraded modes in which it refuses work of low priority. By default a gather ignores both.
+   */
   readonly priority?: 0 | 1 | 2 | 3;
-  /** Who confirmed the gather, as a severely degraded mesh requires. It is recorded in the ledger, and not verified. */
+  /**
+   * The person who confirmed the gather. A severely degraded mesh requires this confirmation. The name is recorded in the ledger,
+   * and is not verified.
+   */
   readonly approvedBy?: string;
   /** Aborts the open calls and rejects the gather with the signal's reason. */
   readonly signal?: AbortSignal;
@@ -33,7 +44,9 @@ export interface GatherOptions<R = unknown> {
 export interface HedgeOptions {
   /** The maximum number of extra calls. Default: 0.1. */
   readonly budget?: GatherAmount;
-  /** When to make them, in milliseconds after the first calls. Default: learned from the answers that have arrived. */
+  /**
+   * When to make the extra calls, in milliseconds after the first calls. Default: estimated from the answers that have arrived.
+   */
   readonly afterMs?: number;
 }
 
@@ -41,7 +54,7 @@ export interface HedgeOptions {
 export interface GatherReply {
   /** The member's name. */
   readonly member: string;
-  /** The node of a cluster through which the member has joined, else null. */
+  /** The cluster node through which the member has joined, or null outside a cluster. */
   readonly node: string | null;
   /** The milliseconds since the member was first called. */
   readonly latencyMs: number;
@@ -74,7 +87,10 @@ export interface GatherResult<R = unknown> {
   readonly id: string;
   /** Whether the quorum was reached in time. */
   readonly reached: boolean;
-  /** `impossible`: too many members failed or disagreed, or too few were invited. `stopped`: the caller left the iteration. */
+  /**
+   * Why the gather ended. `impossible`: too many members failed or disagreed, or too few were invited. `stopped`: the caller
+   * broke out of the loop over the outcomes.
+   */
   readonly reason: 'quorum' | 'impossible' | 'timeout' | 'stopped';
   /** The number of invited members. */
   readonly invited: number;
@@ -107,7 +123,7 @@ export interface GatherRequest {
   readonly data: unknown;
   /** The caller's span. */
   readonly trace?: TraceContext;
-  /** Present if the gather has a priority. */
+  /** The options by which the mesh decides whether to admit the gather. Present only if the gather has a priority. */
   readonly admission?: Pick<GatherOptions, 'priority' | 'approvedBy' | 'members' | 'labels'>;
 }
 

@@ -13,7 +13,10 @@ export interface HomeQuery {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The value of `--home`, or of a `home` option. */
   readonly home?: string | null | undefined;
-  /** The caller creates state: the directory may be missing or empty, and the last resort is `.skein` in `cwd`. */
+  /**
+   * True if the caller is going to create state. The directory may then be missing or empty, and if the search finds none, the
+   * result is `.skein` in `cwd`.
+   */
   readonly create?: boolean;
 }
 

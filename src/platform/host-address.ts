@@ -14,7 +14,10 @@ export function hostId(realm: string, name: string): string {
   return /^[0-9a-f]{12}$/.test(name) ? name : createHash('sha256').update(`${realm}\n${name}`).digest('hex').slice(0, 12);
 }
 
-/** The name that people see for a ledger or a halt scope. Stored records and JSON documents keep the name of the host. */
+/**
+ * Converts the stored name of a ledger or a halt scope to the name that people see, such as `host/flow/shop` to `fleet/shop`.
+ * Records and JSON documents keep the stored name.
+ */
 export function displayName(stored: string): string {
   if (stored === 'global') return 'everything';
   return stored

@@ -6,7 +6,7 @@ import type { Contract } from '../core/protocol/index.ts';
 import { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, RUNBOOK, STORE_FAILING } from '../core/governance/index.ts';
 import type { Metrics } from '../runtime/embedded/index.ts';
 
-const RECOVERED_MS = 6000; // time without a failure that resolves the store alert; exceeds the host's retry interval
+const RECOVERED_MS = 6000; // the store alert resolves after this long without a failure; longer than the host's retry interval
 
 export interface HostAlertsOptions {
   readonly metrics: Metrics;
@@ -39,13 +39,14 @@ export class HostAlerts {
       yield ['skein_host_clock_ahead_ms', clockAheadMs?.() ?? 0];
       yield ['skein_halt_silent_hosts', silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
-      // Skip a flow's internal commands: its user sets latency targets for agents instead.
+      // Skip the flow engine's internal contracts. Users of a flow set latency targets for their agents instead.
       for (const { type, p95 } of contracts)
         if (!type.startsWith('flow.intent.')) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
     });
     const watch = new AlertWatch(ALERT_RULES.filter(({ name }) => name !== STORE_FAILING));
     watch.begin(metrics.read());
     this.#timer = setInterval(() => {
+      // Starts a new measurement interval.
       metrics.turn();
       for (const alert of watch.evaluate(metrics.read())) {
         if (alert.state === 'firing') this.#firing.set(alert.rule + alert.labels, alert);

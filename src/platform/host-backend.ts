@@ -8,6 +8,7 @@ export interface HostBackend {
   readonly blobs: Blobs;
   /** Whether the backend encrypts its data. If so, payloads must not be written to the state directory in plain text. */
   readonly isEncrypted: boolean;
+  /** Opens a host's data for erasing an end user. */
   erasable(realm: string, host: string): Promise<ErasableStore>;
   store(host: {
     readonly realm: string;

@@ -1,6 +1,7 @@
 /**
- * Implements a program's calls into its host (`say`, `submit` and queries). It copies the caller's data, retries while the host
- * is overloaded or reloading, and turns refusals into typed errors.
+ * Implements a program's calls into its own host: `say` sends a message, `submit` passes on requests from a running activity, and
+ * `run` wraps a query. It copies the caller's data, retries while the host is overloaded or reloading its state, and turns
+ * refusals into typed errors.
  */
 import { randomBytes } from 'node:crypto';
 import type { Acknowledge, Delivered, Host } from '../core/host/index.ts';
@@ -38,7 +39,10 @@ const RETRY_DELAY_MS = 50; // the first retry delay; it doubles, because a reloa
 const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
 const aString = is.optional(is.string);
 const aRequestList = is.listOf(is.object);
-/** Rules for the headers that the host would otherwise trust unchecked. Encoding the message validates the others. */
+/**
+ * Validation rules for the message headers that a caller can set. The remaining headers are validated when the message is
+ * encoded.
+ */
 const HEADERS = [
   ['id', anId],
   ['correlation', anId],
@@ -53,7 +57,7 @@ const HEADERS = [
   ['approvals', is.optional(is.listOf(is.string))],
 ] as const;
 
-/** Checks only the fields that the envelope encoder assumes. The encoder reports any other problem as a refusal. */
+/** Checks only the fields without which the envelope encoder would throw. The encoder reports any other problem as a refusal. */
 export const anEnvelope: OptionRule = is.rule('an envelope from makeEnvelope()', (value) => {
   const { id, type, dataschema, source, subject, audience, approvals, coordination } = (value ?? {}) as Partial<Envelope>;
   const hasNames = [id, type, dataschema, source, subject, audience].every((field) => typeof field === 'string');
@@ -117,13 +121,16 @@ export class HostCalls {
     });
   }
 
-  /** Resolves once the actor has durably handled the requests of its running activities. They must not change afterwards. */
+  /**
+   * Passes requests from running activities, such as a handler's step results, to the actor `room`. Resolves once the actor has
+   * durably handled them. The requests are not copied, so the caller must not modify them afterwards.
+   */
   submit(room: string, requests: readonly LocalRequest[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       checkArgument('submit', 'room', room, is.string);
       checkArgument('submit', 'requests', requests, aRequestList);
       try {
-        assertCanonical(requests); // inside the actor, the same failure would make the host reload
+        assertCanonical(requests); // checked here, because an exception inside the actor would make the host reload
       } catch (cause) {
         throw new InvalidDataError(`a request of a handler cannot be stored: ${errorMessage(cause)}`, { cause });
       }

@@ -33,6 +33,9 @@ function socketPointerPath(store: string): string {
   return join(dirname(store), 'socket-directory');
 }
 
+/**
+ * Returns the socket in the directory that the host recorded, if the current user owns it. Otherwise returns the default path.
+ */
 function findServedSocket(store: string): string {
   try {
     const socket = socketPath(store, readFileSync(socketPointerPath(store), 'utf8'));
@@ -51,7 +54,7 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
   try {
     writeFileSync(socketPointerPath(store), dirname(server.path), { mode: 0o600 });
   } catch {
-    // On a full disk, commands with the same environment still find the socket.
+    // The pointer file is optional. Without it, as on a full disk, commands with the same environment still find the socket.
   }
   return {
     path: server.path,

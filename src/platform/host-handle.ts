@@ -23,17 +23,24 @@ export interface OpenHost {
   /** `host:<realm>/<id>`: the audience of messages for this host. */
   readonly address: string;
   /**
-   * Sends a message to an actor of this host. Resolves with the actor's reply once the message is durably handled. Retries while the
-   * host is overloaded or reloading, and rejects with the reason if the message is rejected.
+   * Sends a message to an actor of this host. `spoken` overrides the message's headers. Resolves with the actor's reply once the
+   * message is durably handled. Retries while the host is overloaded or reloading, and rejects with the reason if the message is
+   * rejected.
    */
   say<T>(contract: Contract<T>, data: T, spoken?: Partial<EnvelopeFields<T>>): Promise<Json>;
   /** Offers a complete envelope once, without retries. `acknowledge` is called when it is durably handled or rejected. */
   deliver(envelope: Envelope, acknowledge?: Acknowledge): Delivered;
-  /** Queries an actor once the state behind its answer is durable. The actor `host` reports on the host. Rejects if the host has failed. */
+  /**
+   * Queries an actor. The answer is returned only once the state that it is based on is durable. The built-in actor named `host`
+   * reports on the host itself. Rejects if the host has failed.
+   */
   ask(actor: string, question: unknown): Promise<unknown>;
   /** Searches committed records. The first call builds the index. */
   find(request: QueryRequest): Promise<QueryAnswer>;
-  /** Reads durable records of one of an actor's tables, cold or not, by key or key range. Rejects if the query is invalid or the host is closed. */
+  /**
+   * Reads durable records from one of an actor's tables, by key or key range. This includes cold tables, which are kept only on
+   * disk. Rejects if the query is invalid or the host is closed.
+   */
   read(actor: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
   /** The message bus that this host is attached to. */
   readonly bus: Bus & Membership;
@@ -62,7 +69,7 @@ export interface OpenHost {
 /** The result of `release`, to pass to `adopt`. It is plain data, so it can be sent to another process. */
 export interface Left {
   readonly agent: string;
-  /** The agent's epoch in the directory when it was released. */
+  /** The version of the agent's entry in the agent directory when it was released. It grows with each move. */
   readonly epoch: number;
   /** The messages that the agent has handled, so that the new host can deduplicate them. */
   readonly handled: readonly host.Handled[];

@@ -45,13 +45,22 @@ export interface HostOptions {
   readonly contracts?: readonly Contract[];
   /** The functions that perform side effects for the actors. Without `exec`, programs run as children of this process. */
   readonly activities?: Partial<ActivitiesOptions>;
-  /** The activities and gated messages that this host allows. An active policy can forbid them or permit more; the rest is denied. */
+  /**
+   * The activities that this host allows, and the messages that it allows among those whose contract requires a policy decision.
+   * An active policy can forbid them or permit more. Everything else is denied.
+   */
   readonly rules?: readonly HostRule[];
-  /** Replaces the policy gate; `own` applies `rules`. `null` applies only `rules`. Default: the active policy of the state directory. */
+  /**
+   * Builds a custom policy gate. The function receives `own`, the gate that applies `rules`. With `null`, only `rules` apply.
+   * Default: the active policy of the state directory.
+   */
   readonly policy?: ((own: Gate) => Gate) | null;
   /** @internal Wraps the gate that `policy` selects. */
   readonly wrapGate?: (gate: Gate, home: string) => Gate;
-  /** @internal Adds connections of its own to the bus. The messages that it `carries` need no signature. It is closed with the host. */
+  /**
+   * @internal Extends the bus with further connections. `wrap` returns the extended bus. `carries` tells whether a message
+   * arrived over those connections, in which case it needs no signature. The overlay is closed with the host.
+   */
   readonly overlay?: {
     wrap(bus: Bus & Membership): Bus & Membership;
     carries(envelope: Envelope): boolean;
@@ -61,25 +70,37 @@ export interface HostOptions {
   readonly screen?: (envelope: Envelope) => Refusal | null;
   /** @internal Keeps the host's data elsewhere than in its directory. */
   readonly backend?: HostBackend;
-  /** @internal Commits on one thread together with the other hosts that ask for it. */
+  /** @internal Shares one commit thread with the other hosts of this process that set this option. */
   readonly sharedThread?: true;
   /** @internal Records digests of durable messages to other hosts in the ledger, for `skein proof`. */
   readonly digestsSent?: true;
-  /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
+  /**
+   * An open halt record (the log of signed halt orders) to use instead of `<home>/halt.db`. The caller must then acknowledge
+   * halts and close the record.
+   */
   readonly halts?: HaltRegister;
   /** Halt scopes that stop this host, in addition to `global`, `host/<realm>/<name>` and `host/<id>`. */
   readonly scopes?: readonly string[];
-  /** @internal The halt scopes that this host's activities can name, so that a halt of an idle one is known to match. */
+  /**
+   * @internal The halt scopes that this host's activities can have. They are announced in advance, so that a halt of such a scope
+   * is not reported as unknown while no matching activity is running.
+   */
   readonly activityScopes?: readonly string[];
   /** A last check of each activity, after policy and halts: returns a refusal, or `null` to allow it. If it throws, the activity is denied. */
   readonly permit?: Permit;
-  /** Idempotency keys that are cached in memory, at most and by default 16,384. It does not limit messages: other keys are looked up on disk. */
+  /**
+   * How many idempotency keys are cached in memory. The default and the maximum is 16,384. This does not limit the number of
+   * messages, because other keys are looked up on disk.
+   */
   readonly idempotencyKeysMax?: number;
   /** Receives every measurement that the host takes. */
   readonly telemetry?: Telemetry;
   /** Deletes history that is older than `maxAgeMs` while the host runs, as `skein prune` does. Default: history is kept. */
   readonly retention?: Retention;
-  /** On a full disk, reject messages and queries until there is room again, instead of stopping. Default: `true`, or `false` if `onFailed` is given. */
+  /**
+   * Whether a host with a full disk rejects messages and queries until space is available again, instead of stopping. Default:
+   * `true`, or `false` if `onFailed` is given.
+   */
   readonly waitsForSpace?: boolean;
   /** @internal Called for each failed commit, with the input that the store has refused if that is known. */
   readonly onStoreFailed?: (error: StoreError, refused: RefusedInput | null) => void;
@@ -96,9 +117,12 @@ export interface HostOptions {
   readonly seal?: (store: SqliteStore) => Store;
   /** Called when an alert fires or resolves. The ledger records it too. */
   readonly onAlert?: (alert: Alert) => void;
-  /** Additional commands that the host serves on its control socket. */
+  /** Returns additional commands for the host to serve on its command socket. `say` sends a message to the host's actors. */
   readonly commands?: (say: OpenHost['say']) => HostCommands;
-  /** Called after each durable commit. If `loaded` is true, `writes` is the complete state and replaces all earlier writes. */
+  /**
+   * Called after each durable commit. `loaded` is true when the host has just loaded its state: `writes` is then the complete
+   * state, and replaces all earlier writes.
+   */
   readonly onCommitted?: (writes: readonly RecordWrite[], loaded: boolean) => void;
   /**
    * Called when the host has stopped permanently, for example because its store is damaged. Default: a process warning. In both cases later calls
@@ -152,7 +176,7 @@ function knownActivityOptions(given: object): object {
 }
 
 const RULES: OptionRules<HostOptions> = {
-  realm: is.anything, // `openHost` checks these three itself
+  realm: is.anything, // `openHost` checks `realm`, `name` and `rooms` itself
   name: is.anything,
   rooms: is.anything,
   home: is.path,

@@ -50,12 +50,15 @@ type MemberBus = Bus & Membership & Pick<MachineBus, 'verify' | 'certify' | 'clo
 interface RealmTransport {
   readonly register: SharedRegister;
   readonly openBus: (options: Omit<MachineBusOptions, 'register'>) => Promise<MemberBus>;
+  /** Closes the transport's connection. */
   readonly leave: () => unknown;
 }
 
 interface AgentCertificate {
   readonly certificate: Uint8Array;
+  /** The kinds of message that the certificate lets this host send for the agent. */
   readonly kinds: readonly ContractKind[];
+  /** When the certificate was issued. */
   readonly since: number;
 }
 
@@ -82,16 +85,21 @@ export class Member {
     this.#keys = keys;
     this.#clock = clock;
     this.#agents = agents;
-    // A busy coordination store is retried in an hour, well before expiry.
+    // A failure, such as a busy coordination store, is ignored. The next try is in an hour, well before anything expires.
     this.#renewalTimer = setInterval(() => void this.tend().catch(() => {}), RENEWAL_INTERVAL_MS);
     this.#renewalTimer.unref();
   }
 
+  /**
+   * Connects to the realm, opens this host's keys, adds the host to the membership log (`members`), and opens the bus.
+   * `members.ring` holds the public keys of all members.
+   */
   static async join(options: MemberOptions): Promise<Member> {
     const { realm, host, home, nats, directory, clock, telemetry, contracts, observe, onUndelivered, incarnation } = options;
     const now = (): number => clock.now();
     const { crypto } = await openCrypto();
-    // Over NATS, a separate realm key admits hosts, so a machine that has it can join but cannot act as an operator.
+    // `operator` is the key that signs the admission of hosts. Over NATS it is a separate realm key, so that a machine with that
+    // key can join the realm without gaining the operator's other rights.
     const operator =
       nats === null ? openHome({ home, operatorSeed: join(home, 'operator.seed') }) : openOperator(join(home, 'realm.seed'));
     const transport = nats === null ? localTransport(home, realm) : await natsTransport(nats, { realm, host, operator, crypto });
@@ -120,7 +128,8 @@ export class Member {
           },
           crypto,
           ring: members.ring,
-          refresh: () => members.refresh()?.catch(() => {}), // the server is unreachable; a new peer will retry its handshake
+          // If the server is unreachable, the new peer will retry its handshake.
+          refresh: () => members.refresh()?.catch(() => {}),
           signer: (member, time) => keys.signer(member, time),
           contracts: known,
           certificates: () => [...agents.values()].map(({ certificate }) => certificate),

@@ -78,7 +78,7 @@ import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
 const REMOTE_COMMIT_MS = 250; // the lowest latency target on a remote backend; contracts assume a local disk
-const INBOX_FULL_RETRY_MS = 1; // how long delivery pauses when the inbox is full; the host has work meanwhile
+const INBOX_FULL_RETRY_MS = 1; // how long the bus pauses delivery when the host's inbox is full
 
 export type { HostOptions, HostPlan, HostRule, OpenHost };
 
@@ -105,6 +105,7 @@ export class CannotStart extends SkeinError {
   }
 }
 
+/** Names the encryption key of a record. Each table of each actor has its own key. */
 const tableSegment: SegmentResolver = (actor, table) => `${actor} ${table}`;
 
 /** Returns the store's encryption keys, or null without a passphrase. Throws `StoreError` if the passphrase is wrong. */
@@ -176,9 +177,11 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const keys = openEncryptionKeys(plan.passphrase, directory, id);
     const seal = plan.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, tableSegment)));
     const isJournaled = plan.unjournaled !== true && keys === null;
+    // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
     const { backend } = plan;
     const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
-    // The state directory's witness, which countersigns ledgers, covers a host in a custom directory only if it has a label.
+    // The witness signs the checkpoints of the hosts of a state directory. A host in a custom directory is included only if it
+    // has a label.
     const isWitnessed = plan.home !== undefined && (plan.directory === undefined || plan.label !== undefined);
     const witness = !isWitnessed ? {} : { witness: { path: witnessPath(home), name: plan.label ?? `host/${realm}/${name}` } };
     const journaling = isJournaled ? ({ journal: plan.record === true ? 'full' : 'contracts' } as const) : null;
@@ -194,14 +197,15 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         ...(plan.digestsSent === true ? { digestsSent: true } : {}),
       });
     const openOperatorKey = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
-    // Create the record with this directory's key as its authority, so that a rule can halt before any operator has done so.
+    // Open the halt record, the shared log of halt orders. A new record trusts this directory's key, so that an automatic halt
+    // can be signed before any operator has used the record.
     const halts = plan.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
     if (plan.halts === undefined) cleanups.push(() => halts.close());
     const rules = new AutomaticHalts({ register: halts, operator: openOperatorKey, scope: plan.scopes?.[0] ?? `host/${id}` });
     const peers = plan.peers ?? (plan.home === undefined || plan.bus !== undefined ? 'none' : 'machine');
     const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(plan.contracts ?? [])];
     let incarnation = 0;
-    let giveUp: Host['undelivered'] = () => {}; // nothing is sent before the host exists
+    let giveUp: Host['undelivered'] = () => {}; // replaced once the host exists; nothing is sent before then
     const onUndelivered: Host['undelivered'] = (envelope, refusal) => {
       telemetry.measure('skein_bus_undelivered_messages_total', 1);
       giveUp(envelope, refusal);
@@ -223,6 +227,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
             incarnation: () => incarnation,
           });
     if (member !== null) cleanups.push(() => member.close());
+    // The bus that connects this host to others. A host without peers gets a private in-process bus instead.
     const shared = plan.bus ?? member?.bus;
     const base = shared ?? inProcessBus({ now: () => clock.now(), onUndelivered });
     const bus = plan.overlay?.wrap(base) ?? base;
@@ -259,13 +264,14 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       gate: plan.wrapGate?.(gate, home) ?? gate,
       halt: hostHalts.gate(halt),
       observe: rules.observe,
-      // Lets the host check a dead letter against its ledger entry. Encrypted stores are tamper-proof, and their entries are
-      // unreadable here.
+      // `witnessed` lets the host detect tampering by comparing a dead letter with its ledger entry. Only a plain local store
+      // gets it: encryption already detects tampering, and encrypted entries cannot be read here.
       ...(keys === null && plan.seal === undefined && backend === undefined
         ? { witnessed: (letter) => readDeadLetterEntry(path, letter) as Json }
         : {}),
       scopes,
-      // The bus verifies messages that arrived in a frame. Local messages get the same limits, except for the total size.
+      // A message from another host is verified by the bus. A message from this process or from the `overlay` connections has no
+      // signature, and is only checked against the limits of the wire format, except for the total size.
       verify: (envelope, again) =>
         (shared === undefined || calls.isLocal(envelope) || plan.overlay?.carries(envelope) === true
           ? findEncodingProblem(envelope)
@@ -274,6 +280,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         null,
       permit: guardedPermit(plan),
       ...(plan.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: plan.idempotencyKeysMax }),
+      // The rate limit on messages from one sender.
       flood: FLOOD,
       secret: randomBytes(16).toString('hex'),
       waitsForSpace: plan.waitsForSpace ?? plan.onFailed === undefined,
@@ -327,7 +334,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
           return countSilentHosts(halts, Date.now());
         } catch (error) {
           if (!(error instanceof HaltRecordError)) throw error;
-          return 0; // an unreadable halt record already blocks all work, and is reported there
+          return 0; // an unreadable halt record already blocks all work, and is reported separately
         }
       },
       say(alert) {
@@ -337,10 +344,12 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     });
     cleanups.push(() => alerts.close());
     reportStorageFailure = (error) => alerts.storeFailed(error);
-    // With a backend, the host only records prunings. The cluster node plans and performs them.
+    // The pruner deletes old history. With a backend it gets no `retention`: the cluster node does the pruning, and the host only
+    // records it in its ledger.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
     cleanups.push(() => pruner.close());
-    // A cluster node expires the whole policy log, which includes the decisions of partitions that have moved away.
+    // Retention also applies to the log of policy decisions. A standalone host expires only its own decisions (`decider`). A
+    // cluster node expires the whole log, which includes the decisions of partitions that have moved to other nodes.
     const decider = backend === undefined ? hostId(realm, name) : undefined;
     if (plan.retention !== undefined)
       cleanups.push(
@@ -485,7 +494,8 @@ class LazyIndex {
 
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (!loaded) return this.#index?.apply(writes, false);
-    // A reload does not list cold records, so the next search rebuilds the index from the store.
+    // `loaded` means that the host has reloaded its state. `writes` then lacks the records that are kept only on disk, so drop
+    // the index and let the next search rebuild it from the store.
     this.#index?.close();
     this.#index = null;
   }

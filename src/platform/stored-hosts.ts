@@ -51,7 +51,7 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
   const hosts = readdirSync(directory).flatMap((id): StoredHost[] => {
     const store = join(directory, id, 'store.db');
     const info = existsSync(store) ? attempt(() => readStoreStatus(store)) : null;
-    // The policy ledger and the records of `skein a2a` are stores, but no host ever opens them.
+    // Skip the stores that belong to no host: the policy ledger and the records of `skein a2a`.
     if (info === null || isBareStore(info.realm, id)) return [];
     const { realm, opened, asOf } = info;
     const pid = opened?.alive === true ? opened.pid : null;
@@ -65,8 +65,8 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
 }
 
 /**
- * Pairs of host id and label from the halt record. The ledger's witness, the usual source of labels, only learns a host's name
- * with its first checkpoint.
+ * Returns pairs of host id and label from the halt record, in which running hosts register. Labels usually come from the
+ * witness's list of ledgers, but a host appears there only after its first checkpoint.
  */
 function labelsFromHaltRecord(home: string): readonly (readonly [string, string])[] {
   let register: HaltRegister | null = null;

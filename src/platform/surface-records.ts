@@ -1,6 +1,6 @@
 /**
- * A small durable key-value store for a surface, such as the A2A server, whose records must survive a restart. Only one process
- * can have it open. A change is durable when its promise resolves.
+ * A small durable key-value store for a surface (an interface to Skein, such as the A2A server) whose records must survive a
+ * restart. Only one process can have it open. A change is durable when its promise resolves.
  */
 import { join } from 'node:path';
 import { canonicalJson, type Json, sha256Hex } from '../core/kernel/index.ts';

@@ -46,6 +46,7 @@ export type Action =
   /** Rejects a comment that is too long for a reply. */
   | { readonly is: 'refuse'; readonly handles: Handled; readonly by: string; readonly chars: number }
   | { readonly is: 'publish'; readonly handles: Handled; readonly content: string }
+  // Merges the pull request, whose latest commit is `head`.
   | { readonly is: 'merge'; readonly head: string };
 
 const TITLE_CHARS_MAX = 200;

@@ -1,7 +1,7 @@
 /**
- * Halts that a rule triggers without an operator. This module passes the host's observations and the operators' orders to
- * `HaltWatchdog`, which makes the decision. A resulting halt is signed with the state directory's key and appended to the halt
- * record (the log of signed halt orders), where it is enforced like a manual one.
+ * Halts that a rule triggers without an operator. This module passes events that a host observes, such as a violated limit, and
+ * the operators' orders to `HaltWatchdog`, which decides whether to halt. A resulting halt is signed with the state directory's
+ * key and appended to the halt record (`register`, the log of signed halt orders), where it is enforced like a manual one.
  */
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import { HaltWatchdog } from '../../core/governance/index.ts';
@@ -23,7 +23,8 @@ export class AutomaticHalts {
   readonly #options: AutomaticHaltsOptions;
   readonly #watchdog = new HaltWatchdog();
   /**
-   * The epoch (sequence number) of the last order checked. It is stored, so orders written while no host ran are checked later.
+   * The epoch of the last order that was checked. The record stores it as `judged`, so that orders written while no host ran are
+   * checked later.
    */
   #lastCheckedEpoch: number;
 
@@ -32,7 +33,10 @@ export class AutomaticHalts {
     this.#lastCheckedEpoch = options.register.judged;
   }
 
-  /** The callback for `HostOptions.observe`. Errors of the halt record are not thrown, because they stop the host anyway. */
+  /**
+   * The callback through which the host reports events. Errors of the halt record are not thrown, because they stop the host
+   * anyway.
+   */
   readonly observe = (observation: Observed): void => this.#applyRules(observation, this.#now());
 
   #now(): number {
@@ -65,7 +69,7 @@ export class AutomaticHalts {
       // If the record rejects the scope, halt this host's own scope so that the halt is not lost.
       if (!register.append(draft, sign).ok && scope !== own) register.append({ ...draft, scope: own }, sign);
     } catch (error) {
-      // An unusable record lets the permission lease expire, which stops all work.
+      // Ignore an unusable halt record. A host must keep reading the record to be allowed to work, so all work stops anyway.
       if (!(error instanceof HaltRecordError)) throw error;
     }
   }
@@ -80,6 +84,8 @@ export class AutomaticHalts {
         const { publicKey, home } = log.signerOf(order.epoch);
         const by = `operator ${publicKey.slice(0, 8)}`;
         const isAutomatic = order.by.startsWith('rule ') || order.by === CLUSTER_NODE;
+        // Only a person's orders are checked. A `stage` order advances a gradual resume, and a `relayed` order was copied from
+        // another machine.
         const isMachineWritten = order.kind === 'stage' || isAutomatic || order.relayed !== undefined;
         if (!isMachineWritten)
           this.#applyRules({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);

@@ -29,6 +29,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     const operator = openHome(places);
     const home = freshDirectory(join(places.home, 'drills'));
     const path = join(home, 'halt.db');
+    // The drill's own halt record, in which the operator's key is the only authority.
     const register = new HaltRegister({ path, authority: operator.alone });
     cleanups.push(() => register.close());
     const scopes = ['run/drill'];
@@ -39,6 +40,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     cleanups.push(() => supervisor.close());
 
     const steps: Step[] = [];
+    // Runs one step of the drill and records it. The step passes if `act` returns true within `msMax`; null means no deadline.
     const timed = async (step: string, msMax: number | null, act: () => boolean | Promise<boolean>): Promise<void> => {
       const began = performance.now();
       const ok = await act();
@@ -52,6 +54,8 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       keepBytes: 1024,
       outputBytesMax: 1024,
     };
+    // Appends a signed order, and returns it or the reason why it was rejected. A resume refers to its halt by `haltedEpoch`.
+    // `share` is the percentage of agents that may run at first.
     const write = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
       const level = kind === 'halt' ? 'HALTED' : null;
       const [share, reason] = [kind === 'halt' ? 0 : 10, 'a drill'];
@@ -85,6 +89,8 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
         STOPPED_MS_MAX,
       ),
     );
+    // Checks both places that enforce a halt: the supervisor, and the halt state (`HaltRecords`) that a host consults before each
+    // effect.
     await timed('nothing starts while halted', null, async () => {
       const refused = await supervisor.exec(['true'], { ...options, label: 'late' });
       const port = haltPort({ register, clock: { monotonic: () => performance.now() } });

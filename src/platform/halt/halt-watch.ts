@@ -1,11 +1,13 @@
 /**
- * Applies halts to a live run, and resumes its agents in stages.
+ * Applies halts to a live run, and resumes its agents in stages. Halts are read from the halt record (`register`), the shared log
+ * of signed halt orders.
  *
- * `watchRun` drains the run when it is `FROZEN` or `REDUCING`, stops it when it is halted, and suspends the agents that a
- * narrower halt covers. The process supervisor kills the processes; this module informs the run's actor so that interrupted work
- * can continue later.
+ * `watchRun` handles a halt of the whole run by its level: at `FROZEN` or `REDUCING` the run drains, which lets work in progress
+ * finish, and at a higher level it stops. A halt of only some agents suspends those agents. The process supervisor kills the
+ * processes; this module informs the run's actor so that interrupted work can continue later.
  *
- * After a resume, `StagedAgents` admits 10 %, then 50 %, then 100 % of the agents. It halts again if one fails or they are slow.
+ * After a resume, `StagedAgents` admits 10 %, then 50 %, then 100 % of the agents. It halts again if an agent fails or the agents
+ * are slow.
  */
 import { setTimeout as timeout } from 'node:timers/promises';
 import { abortsWork } from '../../core/protocol/halt-levels.ts';
@@ -14,7 +16,7 @@ import { haltId } from '../../core/protocol/index.ts';
 import { type HaltRegister, type HaltWatch, type Operator, watchHalts } from '../../runtime/embedded/index.ts';
 
 const SLOT_POLL_MS = 50; // how often a waiting agent checks for a free slot
-const SLOWDOWN_FACTOR_MAX = 2; // a stage is too slow above this multiple of the earlier p95 duration
+const SLOWDOWN_FACTOR_MAX = 2; // a stage is too slow above this multiple of the p95 duration of earlier agents
 const SAMPLES_MIN = 5; // the number of durations needed to compute that p95
 
 export interface HaltableRun {
@@ -29,8 +31,11 @@ export interface HaltableRun {
  * acknowledged once the run's actor has durably recorded it.
  */
 export function watchRun(path: string, run: string, scopes: readonly string[], control: HaltableRun): HaltWatch {
+  // The scope of each halt that covers only a part of the run, by halt id.
   const partialHalts = new Map<string, string>();
   const unconfirmed = new Set<string>();
+  // Returns the name under which the halt's acknowledgement lists the stopped work. That name stays in `unconfirmed` until the
+  // run's actor has applied the halt.
   const track = (id: string, applied: Promise<void>): readonly string[] => {
     const name = `new work (${id})`;
     unconfirmed.add(name);
@@ -40,6 +45,9 @@ export function watchRun(path: string, run: string, scopes: readonly string[], c
     return [name];
   };
   const hold = (): Promise<void> => control.hold([...new Set(partialHalts.values())]);
+  // `halt` is called for a new halt, where `whole` means that it covers the entire run. `left` returns the work that has not
+  // stopped yet, and `over` is called when a halt is lifted. With `answers: 'ease'`, this host must acknowledge only halts that
+  // block new work; the supervisor acknowledges those that kill.
   return watchHalts(
     { path, who: `host run/${run}`, scopes, answers: 'ease' },
     {
@@ -53,13 +61,15 @@ export function watchRun(path: string, run: string, scopes: readonly string[], c
       over({ id }) {
         if (partialHalts.delete(id)) hold().catch(() => {}); // the run has ended; its next session reads the active halts itself
       },
-      blind() {}, // the record is unreadable: the lease expires, and the supervisor stops the agents
+      blind() {}, // called if the record is unreadable; the supervisor then stops the agents by itself
     },
   );
 }
 
 interface Stage {
+  /** The percentage of agents that may run in this stage. */
   readonly share: number;
+  /** Decides from the agents' outcomes whether to stay in this stage, advance or halt again. */
   readonly gate: ResumeStage;
   /** The number of running agents that started in this stage or an earlier one. */
   readonly running: { count: number };
@@ -100,8 +110,8 @@ export class StagedAgents {
   /**
    * Waits for a slot, runs `agent`, and counts its outcome towards the current stage. Rejects if `signal` aborts the wait.
    *
-   * `scopes` are the agent's own scopes. `isSuccess` returns whether a result is a success, or null to ignore it. `onWait` receives the
-   * reason for waiting, and then '' just before an agent that has waited starts.
+   * `scopes` are the agent's own scopes. `isSuccess` returns whether a result is a success, or null to ignore it. `onWait`
+   * receives the reason for waiting, and then '' just before an agent that has waited starts.
    */
   async runWhenAdmitted<T>(
     scopes: readonly string[],
@@ -113,8 +123,8 @@ export class StagedAgents {
     const { pause = realPause } = this.#options;
     const allScopes = [...this.#options.scopes, ...scopes];
     let reportedReason = '';
-    // A halt frees the slots of the agents that it kills. A waiting agent that the same halt will cancel must not take one, or it
-    // would be charged for nothing.
+    // A halt frees the slots of the agents that it kills. A waiting agent that the same halt is about to cancel must keep
+    // waiting, or it would be charged for a start that achieves nothing.
     const waitReason = (): string =>
       reportedReason !== '' && this.#willBeCancelled(allScopes) ? reportedReason : this.#waitReason(allScopes);
     for (let why = waitReason(); why !== ''; why = waitReason()) {
@@ -183,7 +193,8 @@ export class StagedAgents {
     } else {
       this.#halted.add(names);
       const what = isSuccess ? 'agents became slow' : 'an agent failed';
-      // After a global halt, halt only this scope: others may be healthy, and a global halt is an operator's decision.
+      // If the resumed halt was global, halt only `options.scope`: other runs may be healthy, and a global halt is an operator's
+      // decision.
       const narrow = scope === 'global' ? whole : scope;
       const reason = `${what} at ${share} % of the resume of ${id}`;
       register.append({ ...common, scope: narrow, kind: 'halt', level: 'HALTED', names: null, share: 0, reason }, operator.sign);

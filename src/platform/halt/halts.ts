@@ -1,9 +1,13 @@
 /**
  * The operations behind `skein halt`, `resume`, `thaw` and `operators` for one state directory.
  *
- * A halt is a signed order in the halt record (`HaltRegister`), identified by its epoch (sequence number). Live hosts and process
- * supervisors register in the record, stop their own work and write acknowledgements. This module writes the orders, collects the
- * acknowledgements, and answers whether work may start.
+ * A halt is a signed order in the halt record (`HaltRegister`). Live hosts and process supervisors register in the record, where
+ * `present()` lists them. They stop their own work and write acknowledgements, which list what was `stopped` and what is `left`
+ * running. This module writes the orders, collects the acknowledgements, and answers whether work may start.
+ *
+ * A later order, such as a resume, refers to its halt by the epoch in its `names` field. A key with the role `HALTS_ONLY` may
+ * order halts but not lift them. A directory can also follow another machine: it then obeys that machine's halts too, and may
+ * work only while it keeps receiving leases from it.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -41,7 +45,10 @@ export class Halts {
     this.#person = person;
   }
 
-  /** Writes a halt and waits at most 5 s for the acknowledgements. If the given key fails, the directory's own key is used. */
+  /**
+   * Writes a halt and waits at most 5 s for the acknowledgements. If the given key fails, the directory's own key is used. If the
+   * record cannot be written, a halt that aborts work falls back to `haltWithoutRecord`.
+   */
   async order(request: HaltRequest): Promise<Outcome<HaltReport>> {
     const first = await this.#order(request);
     const ordered = first.ok || request.key === null ? first : await this.#order({ ...request, key: null });
@@ -56,12 +63,14 @@ export class Halts {
     );
   }
 
+  /** Appends the order, waits for acknowledgements, kills the programs that no supervisor stopped, and builds the report. */
   async #order({ key, reason, ...asked }: HaltRequest): Promise<Outcome<HaltReport>> {
     return this.#withRecord(key, async (register, operator) => {
       const began = performance.now();
       const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
-      // The key that created this record is lost. A stop must still work, so write an alarm, which halts everything.
+      // The record rejects the directory's own key, so the key that created the record is lost. Stopping must still work, so
+      // write an alarm: an order that needs no valid signature and halts everything.
       const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && abortsWork(asked);
       if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
       const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
@@ -78,13 +87,15 @@ export class Halts {
         ({ gone, silent, answers } = account());
       }
       const acknowledgedMs = silent.length === 0 && answers.length > 0 ? Math.round(performance.now() - began) : null;
+      // Processes that acknowledged with work still running, and have died since.
       const unfinished = present.filter(
         ({ who, process }) =>
           answers.some((one) => one.who === who && one.acknowledged && one.left.length > 0) && !isAlive(process),
       );
       let fenced = 0;
       for (const { record } of abortsWork({ level }) ? [...gone, ...silent, ...unfinished] : []) {
-        // No responsive supervisor can kill these programs, so kill them from here, using its process record.
+        // No responsive supervisor can kill these programs, so kill them from here. `record` is the file in which the supervisor
+        // lists them.
         // oxlint-disable-next-line no-await-in-loop -- one after another
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
         fenced += groups + escaped;
@@ -126,7 +137,7 @@ export class Halts {
       register = new HaltRegister({ path: this.#places.haltRecord });
       return read(register);
     } catch {
-      return []; // an unusable record stops every process by itself
+      return []; // nothing can be running: every process stops when the record is unusable
     } finally {
       register?.close();
     }
@@ -231,11 +242,13 @@ export class Halts {
       const log = register.read();
       const [worst] = log.inForce(['global', ...scopes]);
       if (worst === undefined) {
+        // `heardAgo` is the time since the last lease from the followed machine.
         if (register.heardAgo < LEASE_LIFE) return { ok: true, value: null };
         const { by, reason } = missingLeaseRow();
         const what = `nothing can start without a lease from ${by}: ${reason}`;
         return { ok: true, value: { kind: 'policy', what, details: [], next: 'skein lease follow PLACE, and keep it running' } };
       }
+      // `there` is the halt's id on the followed machine, if it came from that machine. `liftedBy` is null for a permanent halt.
       const { id, scope, level, by, reason, there } = toHaltRow(worst, log);
       const { liftedBy } = HALT_MODES[level];
       const ends =
@@ -289,6 +302,7 @@ export function isHomeBusy(home: string): boolean {
 export interface AcknowledgementTally {
   /** One answer for each process that is alive or has acknowledged. A silent process lists itself as possibly still running. */
   readonly answers: readonly HaltAnswer[];
+  /** The live processes that have not acknowledged yet. */
   readonly silent: readonly HaltParticipant[];
   /** The processes that died without acknowledging. */
   readonly gone: readonly HaltParticipant[];
@@ -311,7 +325,10 @@ export function tallyAcknowledgements(
   };
 }
 
-/** The record tells hosts apart by realm and name. In a report, `who` has only the name, as programs expect, and `host` has both. */
+/**
+ * The record identifies a host as `host <realm>/<name>`. Released programs expect `who` in a report to be `host <name>`, so this
+ * shortens `who` and puts the full name in `host`.
+ */
 function withHostName(answer: HaltAnswer, present: readonly HaltParticipant[]): HaltAnswer {
   const [, realm, name] = /^host ([\w-]+)\/(.+)$/s.exec(answer.who) ?? [];
   const host = `host/${realm}/${name}`;
@@ -320,7 +337,10 @@ function withHostName(answer: HaltAnswer, present: readonly HaltParticipant[]): 
   return { ...answer, who, host, left: answer.left.map((one) => (one === answer.who ? who : one)) };
 }
 
-/** The network peers of the halted hosts that the halt names but cannot reach, because they use another state directory. */
+/**
+ * Returns the hosts that the halt's scope covers but that it cannot stop, because they use another state directory. They are
+ * known as network peers from the acknowledgements of the local hosts.
+ */
 function unreachedPeers(scope: string, present: readonly HaltParticipant[], acks: readonly HaltAck[]): readonly string[] {
   const here = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
   for (const followed of acks.flatMap((ack) => ack.scopes ?? [])) here.add(followed);
@@ -377,7 +397,10 @@ export function openHome(places: Pick<Places, 'home' | 'operatorSeed'>): Operato
   return openOperator(places.operatorSeed);
 }
 
-/** A pseudo-halt for a missing lease from the followed machine. Nothing can run without it, so it is listed like a halt. */
+/**
+ * A list entry that reports a missing lease from the followed machine. Nothing can run without a lease, so it is shown like a
+ * halt.
+ */
 function missingLeaseRow(): HaltRow {
   const by = 'the followed machine';
   return {

@@ -1,6 +1,7 @@
 /**
  * How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping when the halt record (the
- * shared log of halt orders) is unusable.
+ * shared log of halt orders) is unusable. A host may start effects only while it has a short lease, which reading the record
+ * renews.
  */
 import { abortsWork } from '../../core/protocol/halt-levels.ts';
 import type { Host } from '../../core/host/index.ts';
@@ -24,6 +25,7 @@ interface HaltWatchOptions {
   readonly realm: string;
   readonly name: string;
   readonly scopes: readonly string[];
+  /** The scopes of the host's activities. A halt of such a scope stops only those activities, not the whole host. */
   readonly activityScopes: readonly string[];
   /** The ids of the hosts that it is connected to over the network. */
   readonly peers: () => readonly string[];
@@ -35,15 +37,20 @@ export class HostHalts {
   #watch: HaltWatch | null = null;
 
   /**
-   * Wraps the halt port so that the permission lease ends as soon as the host has to stop. Otherwise a retry could start in the
+   * Wraps the host's halt port so that its lease ends as soon as the host has to stop. Otherwise a retry could start in the
    * remaining time of the lease.
    */
   gate(port: Halt): Halt {
-    port.onRecord(() => this.#watch?.look()); // records what is running before the host's next turn cancels it
+    // Notes the running activities for the acknowledgement, before the host cancels them.
+    port.onRecord(() => this.#watch?.look());
     return { ...port, lease: () => (this.#isRecordUnreadable || this.#isStopped ? null : port.lease()) };
   }
 
-  /** Acknowledges halts with the activities that the host cancels for them. Returns a function that stops watching. */
+  /**
+   * Watches the record and acknowledges each halt with the activities that the host cancels for it. In the callbacks, `whole`
+   * means that a halt covers the entire host, and `left` returns the activities that are still running. Returns a function that
+   * stops watching.
+   */
   watch(host: Host, { path, realm, name, scopes, activityScopes, peers }: HaltWatchOptions): () => Promise<void> {
     const id = hostId(realm, name);
     const watch = watchHalts(

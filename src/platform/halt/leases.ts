@@ -1,7 +1,8 @@
 /**
- * Halts across machines (`skein lease`). One state directory serves its halt record, and others follow it. A follower obeys both
- * the served halts and its own, and runs nothing without a fresh lease from the serving machine. The transport is a command that
- * the user names, a local directory or NATS; this module opens no port.
+ * Halts across machines (`skein lease`). One state directory serves its halt record (`register`, the log of signed halt orders),
+ * and other directories follow it. A follower obeys both the served halts and its own. It runs nothing without a fresh lease: a
+ * short-lived permission that the serving machine keeps renewing. The transport is a command that the user names, a local
+ * directory or NATS; this module opens no port.
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +26,7 @@ import type { LeaseConnection, NatsLeases } from './nats-leases.ts';
 
 const RECONNECT_MS = 250; // the first reconnect delay, an eighth of a lease; it doubles after each failure
 const RECONNECT_MS_MAX = 8000;
-const ACK_WAIT_MS = 4000; // below the 5 s that `skein halt` waits, so that it learns which processes did not stop
+const ACK_WAIT_MS = 4000; // less than the 5 s that `skein halt` waits, so that the command still learns what did not stop
 
 export interface OpenedHalts {
   readonly register: HaltRegister;
@@ -87,6 +88,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     report(null);
   };
   const answerTo = haltAnswers(register);
+  // Builds this machine's acknowledgement of a halt, with the scopes of what runs here. Null means that it is not ready yet.
   const halted = (epoch: number): HaltResult | null => {
     const answer = answerTo(epoch);
     if (answer === null) return null;
@@ -94,6 +96,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
   };
   const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
+  // Reports an expired lease even if the connection stays open.
   const watching = setInterval(
     () => lastReported === null && performance.now() - lastLeaseAt >= LEASE_LIFE && report(why),
     RECONNECT_MS,
@@ -158,8 +161,8 @@ export function isFollowing(home: string): boolean {
 }
 
 /**
- * Confirms that this directory stops following the other machine. This needs the same quorum as a resume; `over` is true once it
- * is reached.
+ * Adds one operator's confirmation that this directory should stop following the other machine. As many operators must confirm as
+ * for a resume. `over` is true once the directory no longer follows.
  */
 export function endFollowing(home: string, key: string | null): { readonly refusal: Refusal | null; readonly over: boolean } {
   const { register, own } = openHalts(home);

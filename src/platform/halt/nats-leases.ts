@@ -1,4 +1,7 @@
-/** Carries the halt leases of `leases.ts` over NATS, encrypted, between the state directories that share a `realm.seed`. */
+/**
+ * Carries the halts and leases of `leases.ts` over NATS, encrypted. One machine, the primary, serves them, and followers connect
+ * to it. All of them need the same key file, `realm.seed`, in their state directories.
+ */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,9 @@
 /**
  * Lifts halts and changes the set of operators by appending signed orders to the halt record of a state directory or a cluster.
- * In an order, `names` is the epoch (sequence number) of the halt that it refers to, and `share` is the percentage of agents that
- * may run.
+ *
+ * In an order, `names` is the epoch of the halt that it refers to, and `share` is the percentage of agents that may run. Each
+ * operator key has a role, and a key with the role `HALTS_ONLY` cannot lift halts. A freeze is lifted by a thaw, all at once.
+ * Other halts are lifted by a resume, in stages.
  */
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import {
@@ -40,6 +42,7 @@ export function resumeHalt(record: OrderRecord, operator: Operator, id: string, 
   const share = HALT_MODES[level!].liftedBy === 'thaw' ? 100 : RESUME_STAGES[0]!;
   const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
   const resumers = record.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
+  // Whoever ordered a freeze may lift it, even without a role that can resume.
   const isOwnPause = HALT_MODES[level!].liftedBy === 'thaw' && halt.by === operator.name;
   if (!isOwnPause && signerRoles(resumers, operator.publicKey).length === 0) {
     const who = [...new Set(resumers.map(({ role }) => role))].join(', ');
@@ -92,6 +95,7 @@ export function changeOperators(
 /** An active halt in the form in which it is listed. */
 export function toHaltRow({ order, level }: HaltInForce, log: HaltLog): HaltRow {
   const { epoch, scope, by, reason, at, relayed } = order;
+  // For a halt that was relayed from a machine that this one follows, `there` is its id on that machine.
   const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
   return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
 }

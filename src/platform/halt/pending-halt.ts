@@ -18,6 +18,7 @@ import type { Outcome, Problem } from '../types.ts';
 const POLL_MS = 25;
 const REASON = 'ordered while the halt record could not be written';
 
+/** How the pending halt appears in a list of halts. */
 export const PENDING_ROW: HaltRow = {
   id: PENDING_HALT,
   scope: 'global',
@@ -35,13 +36,15 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
   const isMarked = markHaltPending(path);
   const durableMs = Math.round(performance.now() - began);
   const live = (): readonly HaltParticipant[] => (present ?? []).filter(({ process }) => isAlive(process));
+  // Only a run has a `record`: the file in which its process supervisor lists the programs that it started.
   const runs = live().filter(({ record }) => record !== null);
-  // With the marker, every process stops within one lease, so wait that long. Without it, kill the runs, which can be resumed
-  // later, and stop the other hosts over their command sockets.
+  // If the marker was written, every process notices it and stops within `LEASE_LIFE`, so wait that long. If even the marker
+  // could not be written, kill the runs, which can be resumed later, and stop the other hosts over their command sockets.
   const mayAct = (): boolean => (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
   if (isMarked) while (mayAct()) await setTimeout(POLL_MS);
   else for (const { process: host } of runs) kill(host.pid);
   const stopped = isMarked ? [] : await stopHosts(dirname(path));
+  // Kill the programs that the supervisors started, and count them for the report.
   let fenced = 0;
   for (const { record } of present ?? []) {
     const { groups = 0, escaped = 0 } = record === null ? {} : await cleanUp(record).catch(() => ({ groups: 0, escaped: 0 }));
@@ -76,7 +79,10 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
   return refuse('missing', `the halt did not take effect: ${failed.what}`, details, failed.next);
 }
 
-/** Turns a pending halt into an order. Throws `HaltRecordError` if the record still cannot be written. */
+/**
+ * Turns a pending halt into an order. If the order is rejected, it is written as an alarm, which needs no valid signature. Throws
+ * `HaltRecordError` if the record still cannot be written.
+ */
 export function recordPendingHalt(path: string, register: HaltRegister, { name, sign }: Operator): void {
   if (!isHaltPending(path)) return;
   const draft = {

@@ -24,7 +24,10 @@ export interface HaltRow {
   readonly at: number;
   /** Roles that have confirmed the resume, until the first confirmation expires. */
   readonly confirmed: readonly string[];
-  /** Its id on the followed machine, where it must be lifted. */
+  /**
+   * If this machine follows the halts of another (`skein lease`) and the halt came from there: its id on that machine, where it
+   * must be lifted.
+   */
   readonly there?: string;
 }
 
@@ -61,17 +64,20 @@ export interface HaltReport extends Omit<HaltRow, 'at' | 'confirmed'> {
   readonly acknowledgedMs: number | null;
   /** What each host stopped, and what it could not stop. */
   readonly answers: readonly HaltAnswer[];
-  /** Number of process groups that were killed because their host was silent or dead. */
+  /** Number of process groups that the halt command killed itself, because their host did not answer or was dead. */
   readonly fenced: number;
   /** Number of operators with different roles who must confirm a resume. */
   readonly resumeNeeds: number;
   /** The roles that can confirm a resume. */
   readonly roles: readonly string[];
-  /** If nothing was running here: other working trees in which something is. This halt does not cover them. */
+  /**
+   * Set if nothing was running here: the repository's other working trees in which something is running. This halt does not cover
+   * them.
+   */
   readonly elsewhere?: readonly string[];
   /**
-   * What the halt did not stop because it does not share this state directory: NATS peers of the halted hosts, as `host/<realm>/<id>`,
-   * and the path of the surrounding repository's state directory if something runs there.
+   * What the halt could not stop because it uses another state directory. An entry is either `host/<realm>/<id>` for a NATS peer
+   * of a halted host, or the path of the surrounding repository's state directory if something runs there.
    */
   readonly unreached?: readonly string[];
   /** If the scope matched nothing: the scopes that are running. The halt is active regardless. */
@@ -88,7 +94,7 @@ export interface ResumeReport {
   readonly confirmed: readonly string[];
   readonly needs: number;
   readonly until: number | null;
-  /** The percentage of agents that may run in the first stage. */
+  /** A resume proceeds in stages. This is the percentage of agents that may run in the first stage. */
   readonly share: number;
   /** Other halts that still cover this scope. */
   readonly still: readonly HaltRow[];

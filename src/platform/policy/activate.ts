@@ -1,4 +1,10 @@
-/** Activates a policy set with the signatures of two reviewers, and rolls back with one. */
+/**
+ * Activates a policy set with the signatures of two reviewers, and rolls back with one signature.
+ *
+ * A policy set is a bundle of Cedar rules, contracts and reviewers, identified by its hash. Each reviewer signs the change
+ * together with its `Evidence`: the results of the checks that ran. The first signature is stored as a proposal until the second
+ * arrives.
+ */
 import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
 import {
   type ActivationRecord,
@@ -22,8 +28,10 @@ import { PRIMITIVES, policyState, storedReviewers, storedSet, somePolicyFiles } 
 const COMPARED_REQUESTS = 10_000; // random requests on which the compiled set and Cedar are compared; takes a few seconds
 
 export interface ActivationReport {
+  /** The hash of the set. */
   readonly policy: string;
   readonly previous: string | null;
+  /** False while the set still lacks a signature. */
   readonly active: boolean;
   /** Names of the reviewers whose signatures count. */
   readonly signed: readonly string[];
@@ -41,11 +49,19 @@ export interface ActivateOptions {
   readonly key: string;
   /** Milliseconds since the epoch. */
   readonly now: number;
-  /** Number of random requests to compare with the Cedar engine. Both reviewers must use the same. Default: 10,000. */
+  /**
+   * Number of random requests on which Skein's compiled rules are compared with the Cedar engine. Both reviewers must use the
+   * same number. Default: 10,000.
+   */
   readonly compared?: number;
 }
 
-/** Checks a set and adds one reviewer's signature. The first signature proposes the set; the second activates it. */
+/**
+ * Checks a set and adds one reviewer's signature. The first signature proposes the set; the second activates it.
+ *
+ * The set's test cases must pass and cover enough of its rules, the compiled rules must agree with the Cedar engine, and changed
+ * contracts must be compatible with the active versions.
+ */
 export async function activatePolicy(
   loaded: LoadedPolicy,
   files: PolicyFiles,
@@ -65,6 +81,7 @@ export async function activatePolicy(
   const { active: previous, changes } = state.value;
   if (previous === set.hash)
     return refuse('usage', `policy ${set.hash.slice(0, 12)} is already active`, [], 'skein policy explain');
+  // The reviewers of the active set must sign. Only the first set is signed by its own reviewers.
   const reviewers = previous === null ? set.reviewers : (storedReviewers(files, previous) ?? []);
   const signer = loadSigner(options.key, reviewers);
   if (!signer.ok) return signer;
@@ -99,7 +116,8 @@ export async function activatePolicy(
     readonly signatures: readonly ReviewSignature[];
     readonly decided: number;
   } | null;
-  // Running hosts keep adding decisions. Both reviewers must replay the same ones, or their evidence would never match.
+  // Replay recorded decisions against the new set, to count those that would change. Running hosts keep adding decisions, so the
+  // proposal stores how many there were (`decided`). Both reviewers then replay the same ones, and their evidence matches.
   const decided = proposal?.previous === previous ? proposal.decided : files.decided;
   const shadow = shadowPolicy(loaded, files, REPLAYED_MAX, decided);
   const evidence: Evidence = {

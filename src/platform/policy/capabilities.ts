@@ -2,8 +2,9 @@
  * Grants, delegates and accepts capabilities: signed permissions that can only be narrowed.
  *
  * A policy reviewer issues a capability, and each holder can delegate a subset of it, which forms a chain. The last holder
- * accepts it for one principal by signing with its own key, so a copied chain is useless to others. The policy gate honours
- * accepted capabilities, and ignores a chain that widens its terms, has expired or does not start at a reviewer.
+ * accepts the capability for one principal (the agent that will use it) by signing with its own key, so a copied chain is useless
+ * to others. The policy gate applies accepted capabilities. It ignores a chain that has expired, that does not start at a
+ * reviewer, or in which a link permits more than the one before.
  */
 import { canonicalJson, fromHex, utf8 } from '../../core/kernel/index.ts';
 import {
@@ -41,9 +42,11 @@ export interface GrantOptions {
   readonly key: string;
   /** The recipient's public key: a PEM file or 64 hexadecimal digits. */
   readonly to: string;
+  /** What the capability permits, and until when. */
   readonly terms: Omit<CapabilityTerms, 'holder'>;
   /** The capability to delegate, or null to issue a new one. */
   readonly from: CapabilityFile | null;
+  /** The reviewers at whom a valid chain may start. */
   readonly authorities: readonly Reviewer[];
   readonly now: number;
 }

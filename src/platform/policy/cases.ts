@@ -10,6 +10,7 @@ export interface PolicyCase {
   readonly file: string;
   readonly name: string;
   readonly action: Action;
+  /** `trim` allows the request with values reduced to a limit, and `ask` holds it for a person's approval. */
   readonly expect: 'allow' | 'deny' | 'trim' | 'ask';
   /** The expected reason code of the decision, or null to accept any. */
   readonly reason: string | null;
@@ -36,6 +37,7 @@ export function readCases(files: readonly { readonly file: string; readonly json
 
 const FIELDS = new Set(['name', 'kind', 'type', 'principal', 'resource', 'input', 'at', 'retried', 'expect', 'reason']);
 
+/** Returns the parsed case, or a string that says what is wrong with it. */
 function readCase(file: string, index: number, json: unknown, now: number): PolicyCase | string {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return 'a test case must be an object';
   const {

@@ -1,4 +1,8 @@
-/** Compares a compiled policy set with the Cedar engine on random requests, before the set is activated. */
+/**
+ * A differential test that runs before a policy set is activated. Hosts evaluate rules with Skein's own compiled form of the set
+ * (`decide`), so that form is compared with the official Cedar engine on random requests. Both must report the same matching
+ * rules and the same failing rules.
+ */
 import {
   decide,
   EntityStore,
@@ -35,6 +39,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const ids = new Set(set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id));
     return cedar.filter(({ id }) => ids.has(id));
   });
+  // `reference` returns a function that evaluates a request with the Cedar engine.
   const withSchema = sides.map((side) => cedarEngine().reference(side, schema));
   const withoutSchema = sides.map((side) => cedarEngine().reference(side));
   const actions = set.index.actions.list().map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
@@ -47,11 +52,12 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
     if (!own.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
       return `a request generated from the schema cannot be read: ${JSON.stringify(request)}`;
+    // A random request brings its own entities, which replace the set's entities with the same id.
     const replaced = new Set(own.value.map(({ ref }) => ref.key));
     const all = [...request.entities, ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(listed[at]!.ref.key))];
     let answers = withSchema.map((reference) => reference({ ...request, entities: all }));
-    // With a schema, Cedar rejects requests that Skein only warns about, such as an undeclared attribute. In that case both
-    // evaluate without the schema.
+    // With a schema, Cedar rejects requests that Skein only warns about, such as one with an undeclared attribute. In that case
+    // both Cedar and the compiled set evaluate the request without the schema.
     const isTyped = answers.every((each) => each.ok);
     if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...all, ...actions] }));
     const refused = answers.find((each) => !each.ok);

@@ -1,4 +1,7 @@
-/** Translates the JSON Schema of a contract into the Cedar type that a policy sees its data as. */
+/**
+ * Translates the JSON Schema of a contract into a type of the Cedar policy language, so that rules which read a message's data
+ * can be type-checked.
+ */
 
 /** A type in Cedar's JSON schema format. */
 export type CedarType =
@@ -34,7 +37,10 @@ const SIMPLE = new Map<unknown, CedarType>([
   ['boolean', { type: 'Boolean' }],
 ]);
 
-/** The common type of values that match any of the schemas, or null if Cedar has none. Fields without a type are left out. */
+/**
+ * Returns one Cedar type that fits the values of all these schemas, or null if there is none, as for a union of string and
+ * number. Object fields that have no Cedar type are left out.
+ */
 export function toCedarType(schemas: readonly unknown[]): CedarType | null {
   return commonType(
     schemas.flatMap((schema) => alternatives(schema as Schema, schema as Schema, 0)),
@@ -42,6 +48,7 @@ export function toCedarType(schemas: readonly unknown[]): CedarType | null {
   );
 }
 
+/** One branch of a union. `root` is the whole schema, against which `$ref` is resolved. */
 interface Alternative {
   readonly schema: Schema;
   readonly root: Schema;
@@ -61,6 +68,7 @@ function alternatives(schema: Schema | undefined, root: Schema, depth: number): 
   return values?.map((value) => ({ schema: { type: jsonType(value) }, root })) ?? [{ schema, root }];
 }
 
+/** Merges the parts of an `allOf`. Parts that are unions or have no type are ignored. */
 function intersection(parts: readonly (readonly Alternative[])[]): Schema {
   const certain = parts.flatMap((part) => (part.length === 1 && part[0]!.schema.type !== undefined ? [part[0]!.schema] : []));
   const properties = Object.fromEntries(certain.flatMap((one) => Object.entries(one.properties ?? {})));
@@ -78,6 +86,9 @@ function jsonType(value: unknown): string {
   return value === null ? 'null' : Number.isInteger(value) ? 'integer' : typeof value;
 }
 
+/**
+ * Returns the Cedar type that all alternatives share, or null. `null` alternatives are ignored, and integers merge into numbers.
+ */
 function commonType(all: readonly Alternative[], depth: number): CedarType | null {
   const present = all.filter(({ schema }) => schema.type !== 'null');
   const types = new Set(present.map(({ schema }) => schema.type));

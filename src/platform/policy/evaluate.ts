@@ -1,4 +1,7 @@
-/** Evaluates a policy set before activation: against its test cases, and against recorded decisions. */
+/**
+ * Evaluates a policy set before activation: against its test cases, and against the decisions that hosts have recorded. In the
+ * result of `gate.explain`, `held` lists the policies whose conditions matched.
+ */
 import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
 import type { Action } from '../../core/ports/index.ts';
 import type { PolicyFiles } from '../../runtime/embedded/index.ts';
@@ -20,6 +23,7 @@ export interface TestReport {
   /** Percentage of the policies that matched at least one case, rounded down. */
   readonly coverage: number;
   readonly policies: number;
+  /** The ids of the policies that matched no case. */
   readonly unreached: readonly string[];
 }
 
@@ -70,8 +74,10 @@ export interface RecordedDecision {
 /** Replays the most recent recorded decisions against this set and reports those that would change. */
 export function shadowPolicy({ set }: LoadedPolicy, files: PolicyFiles, max: number = REPLAYED_MAX, upTo?: number): ShadowReport {
   const recorded = files.decisions(Math.min(max, REPLAYED_MAX), upTo) as readonly RecordedDecision[];
+  // The reason `own-work` marks a request that the host's built-in rules allowed. The replay grants those requests too.
   const allowedByHostRules = new Set(recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id));
-  // Do not deny for an overdue policy review (`say` only reports it): it may not have been overdue when the decision was made.
+  // A gate normally denies requests when its rules are overdue for their periodic review. `overdue: 'say'` turns that off,
+  // because the review may not have been overdue when the decision was made.
   const gate = createGate({ set, overdue: 'say', granted: ({ id }) => allowedByHostRules.has(id) });
   const differences = recorded.flatMap(({ action, verdict, reason }) => {
     const full = gate.explain(action);

@@ -1,4 +1,4 @@
-/** Explains why a policy set allows, trims, holds or denies a request. */
+/** Explains a policy set's verdict on a request: allow it, trim its values to a limit, hold it for approval, or deny it. */
 import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
 import { type CedarPolicy, PolicyFiles } from '../../runtime/embedded/index.ts';
 import { acceptedCapabilities } from './capabilities.ts';
@@ -39,7 +39,10 @@ export function findDecidedCase(
   return { deed: { file: '', name: action.name, action, expect: 'allow', reason: null }, policy };
 }
 
-/** Explains each case under the set `policy`; without it under the active set, or under the set in `folder` if none is active. */
+/**
+ * Explains the decision on each case. It uses the stored set with the hash `policy` if there is one, otherwise the active set,
+ * and otherwise the set in the directory `folder`.
+ */
 export async function explainCases(
   files: PolicyFiles,
   folder: string,

@@ -1,6 +1,6 @@
 /**
- * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It follows
- * activations and rollbacks, and runs without the Cedar engine.
+ * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It picks up
+ * later activations and rollbacks. It evaluates Skein's compiled form of the rules, so it does not load the Cedar engine.
  */
 import { CATALOGUE, RELEASED_VERSIONS } from '../../core/contracts/index.ts';
 import {
@@ -31,9 +31,13 @@ export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
   return { ok: true, value: opened.value === null ? null : recordingGate(files, opened.value) };
 }
 
-/** Reports a breach of a `halt_on_breach` limit. The halt rules decide whether it leads to a halt. */
+/**
+ * Called when a request exceeds a limit that the policy marks with `halt_on_breach`. The rules for automatic halts then decide
+ * whether to halt.
+ */
 type BreachHandler = (seen: Observed) => void;
 
+/** Creates a gate for `set` that logs each decision. `granted` tells whether the host's own rules allow an action. */
 function recordingGate(
   files: PolicyFiles,
   set: PolicySet,
@@ -50,8 +54,8 @@ function recordingGate(
 }
 
 /**
- * The gate of a host: it allows what `ownWork` allows unless the active policy forbids it, and follows later activations.
- * Fails if the host uses contracts that the reviewers have not signed.
+ * Opens the gate of a host. `ownWork` is the gate for the host's built-in rules, and what it allows stays allowed unless the
+ * active policy forbids it. Fails if the host uses contracts that the policy's reviewers have not signed.
  */
 export function openActiveGate(
   files: PolicyFiles,
@@ -90,8 +94,8 @@ class ActiveGate implements SelectiveGate {
   }
 
   /**
-   * The hash of the active set. It refreshes less often than `decide`, so a read right after a decision gives the set that made
-   * it.
+   * The hash of the active set. This getter refreshes less often than `decide` does, so that reading it right after a decision
+   * returns the set that made the decision.
    */
   get policy(): string {
     return this.#current(2 * REFRESH_MS).policy;
@@ -122,7 +126,10 @@ class ActiveGate implements SelectiveGate {
     return set === null ? this.#gateWithoutPolicy() : recordingGate(this.#files, set, granted, this.#breached);
   }
 
-  /** The gate while no set is active. It still records effects, so that the first set can be shadow-tested against them. */
+  /**
+   * The gate while no set is active: only the host's own rules apply. It still records decisions on effects, so that the first
+   * set can be tested by replaying them.
+   */
   #gateWithoutPolicy(): SelectiveGate {
     const { policy } = this.#ownWork;
     return {
@@ -150,6 +157,6 @@ const UNTRUSTED: SelectiveGate = {
 /** Whether this is one of Skein's built-in contracts. */
 const isBuiltIn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
 
-/** Whether a built-in contract replaces a version from an earlier release, which needs no new review. */
+/** Whether a built-in contract replaces a version from an earlier Skein release. Such an upgrade needs no new review. */
 const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>
   isBuiltIn(contract) && RELEASED_VERSIONS.has(reviewed.hash);

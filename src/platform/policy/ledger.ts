@@ -1,6 +1,6 @@
 /**
- * Reads and appends to the policy ledger, which has one entry for each activation and rollback. It is a store beside those of the
- * hosts, so it is signed, countersigned by the witness and verified in the same way. `state.ts` interprets the entries.
+ * Reads and appends to the policy ledger, which has one entry for each activation and rollback of a policy set. It is stored like
+ * a host's ledger, so it is signed, countersigned by the witness and verified in the same way. `state.ts` interprets the entries.
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,8 @@
-/** Parses, validates and compiles a policy directory with the Cedar engine. */
+/**
+ * Parses, validates and compiles a policy directory with the Cedar engine. The directory has Cedar rules and their schema,
+ * entities, reviewers, contracts, test cases and guardrail packs. A pack is a TOML file of limits from which Cedar rules are
+ * generated; it has an owner and must be reviewed periodically.
+ */
 import {
   contractDocument,
   entityTypeErrors,
@@ -111,6 +115,7 @@ function misplacedApprovals(policies: readonly CedarPolicy[]): readonly string[]
 
 const DAY_MS = 86_400_000;
 
+/** Reports a pack whose review is overdue, or whose last review is dated in the future. */
 function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
   const { name, owner, lastReview } = pack;
   const day = (at: number): string => new Date(at).toISOString().slice(0, 10);

@@ -74,6 +74,10 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   return { ok: true, value: createGate({ set: made.set, granted: () => true }) };
 }
 
+/**
+ * Builds a Cedar schema with one action for each message type, and one action `do <activity>` for each handler. The message's
+ * data appears under `context.input`.
+ */
 function buildCedarSchema({ messages, handlers }: Vocabulary): object {
   const record = (attributes: CedarRecord['attributes']): CedarRecord => ({ type: 'Record', attributes });
   const optional = (name: string, type: CedarType | null): CedarRecord['attributes'] => (type === null ? {} : { [name]: type });

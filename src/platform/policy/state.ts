@@ -1,4 +1,7 @@
-/** Determines the active policy set from the signed policy ledger and the stored sets. */
+/**
+ * Determines the active policy set. Each set is stored under its hash (`PolicyFiles`), and the policy ledger has a signed record
+ * of every activation and rollback.
+ */
 import { join } from 'node:path';
 import {
   type ContractDocument,
@@ -22,7 +25,9 @@ import type { Outcome } from '../types.ts';
 export { NewerPolicyFormatError, PolicyFiles };
 
 export interface PolicyState {
+  /** The hash of the active set, or null if none was ever activated. */
   readonly active: string | null;
+  /** The hash of the set that a rollback would restore. */
   readonly previous: string | null;
   /** Every activation and rollback, oldest first, with its ledger index. */
   readonly changes: readonly (PolicyEntry & { /** Names of the reviewers who signed it. */ readonly by: readonly string[] })[];
@@ -113,6 +118,7 @@ export function openStored(files: PolicyFiles, hash: string): PolicySet | null {
   return made?.ok === true ? made.set : null;
 }
 
+/** Compiles the active set. The value is null if no set is active. */
 export function openSet(files: PolicyFiles): Outcome<PolicySet | null> {
   const state = policyState(files);
   if (!state.ok) return state;
