@@ -3,7 +3,7 @@ import type { work } from '../core/contracts/index.ts';
 
 /** Why an operation failed, in a form that can be shown to a user. */
 export interface Problem {
-  /** Determines the exit code of the CLI: 1, 2, 3 and 4, in this order. */
+  /** Determines the exit code of the CLI: 1 for `refused`, 2 for `usage`, 3 for `policy` and 4 for `missing`. */
   readonly kind: 'refused' | 'usage' | 'policy' | 'missing';
   /** What failed, in one sentence. */
   readonly what: string;
@@ -39,7 +39,10 @@ export interface Explanation {
   readonly left: number;
 }
 
-/** The result of a retry or drop. `handed-in`: redelivered. `noted`: the host is stopped, and redelivers it when it opens. */
+/**
+ * The result of retrying or dropping a dead letter. `handed-in`: it was redelivered. `noted`: its host is stopped, and will
+ * redeliver it when it next opens.
+ */
 export type DeadLetterDone = 'handed-in' | 'dropped' | 'noted';
 
 /** A limit that was raised. `to` is null if the limit was removed. */

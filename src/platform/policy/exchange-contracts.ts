@@ -55,6 +55,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
     const [before, after] = [changes.map((each) => each.before ?? each.after), changes.map((each) => each.after)];
     const hosts = [open('000000000001', before, after), open('000000000002', after, before)];
     return {
+      // The simulator calls `calm` when the faults end, to restart crashed hosts. It then runs until `settled` is true.
       calm: () => hosts.forEach((host) => host.start()),
       settled: () => hosts.every((host) => host.idle),
       end: () => {},

@@ -8,14 +8,16 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { type Attributes, flushSpans, isTracing } from './spans.ts';
 
 const PACKAGES = ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'];
-const FLUSH_MS = 3_000; // with the default drain, within the 30 seconds that Kubernetes allows
+// The wait for the last spans; with a fleet's default shutdown time, it fits the 30 s that Kubernetes allows.
+const FLUSH_MS = 3_000;
 const WARN_AGAIN_MS = 60_000;
 
 type Warn = (detail: string) => void;
 
 /**
- * Registers a tracer provider, unless the process has one. `resource` has defaults that the variables override. Returns the function
- * that flushes before the process ends; it never rejects.
+ * Registers a tracer provider if an export is requested and the process has none yet. `resource` has default resource attributes,
+ * which the `OTEL_*` variables override. Returns a function to call before the process ends, which flushes the spans and never
+ * rejects.
  */
 export async function startTraceExport(resource: Attributes, warn: Warn): Promise<() => Promise<void>> {
   let exporter: Sdk.SpanExporter | undefined;
@@ -66,7 +68,7 @@ async function registerProvider(defaults: Attributes, warn: Warn): Promise<Sdk.S
     throw new Error(`run npm install ${PACKAGES.map((name) => `@opentelemetry/${name}`).join(' ')}`, { cause });
   });
   const ignore = (): void => {};
-  const warnSometimes = throttled(warn); // the SDK reports dropped spans here
+  const warnSometimes = throttled(warn); // the SDK reports dropped spans through this logger
   api.diag.setLogger(
     { error: warnSometimes, warn: warnSometimes, info: ignore, debug: ignore, verbose: ignore },
     { logLevel: api.DiagLogLevel.WARN, suppressOverrideMessage: true },

@@ -67,7 +67,8 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
             isRemote: true,
             ...(tracestate === undefined ? {} : { traceState: api.createTraceState(tracestate) }),
           });
-    // The sampler has decided when the message was sent. Asking it again for every handler of a dropped trace only costs time.
+    // The lowest trace flag is 0, so the sampler dropped this trace when the message was sent. Reuse the parent's non-recording
+    // span: asking the sampler again for every handler would only cost time.
     if (kind === 'consumer' && remote !== null && remote.spanContext().traceFlags % 2 === 0) return new ApiSpan(api, remote);
     const outer = remote === null ? api.ROOT_CONTEXT : api.trace.setSpan(api.ROOT_CONTEXT, remote);
     const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
@@ -139,6 +140,7 @@ function toTraceContext(span: Otel.Span): TraceContext {
   return parseTrace(`00-${traceId}-${spanId}-0${(traceFlags & 0xf).toString(16)}`, traceState?.serialize());
 }
 
+/** Returns the API and a tracer, or null if no provider is registered. The result is cached until the provider changes. */
 function load(): Loaded | null {
   const provider = (globalThis as { [REGISTRY]?: { readonly trace?: unknown } })[REGISTRY]?.trace;
   if (provider === current.provider) return current.loaded;

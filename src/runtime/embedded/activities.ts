@@ -13,7 +13,7 @@ import { callAt, embeddedClock } from './clock.ts';
 import type { Exec } from './exec.ts';
 import type { PureThread } from './pure.ts';
 
-const DEFAULT_CONCURRENCY = 64; // default concurrency per activity name; only a flood guard, because the run's actor limits processes itself
+const DEFAULT_CONCURRENCY = 64; // per activity name; only a safety net, because a run's actor limits its processes itself
 const QUEUE_MAX = 4096; // per activity name; twice the number of tasks in the largest plan
 const OUTCOME_BYTES_MAX = 1024 * 1024; // enough for a probe result that lists 500 tasks
 const DETAIL_CHARS_MAX = 4096;
@@ -22,10 +22,14 @@ const GRACE_MS = 10_000; // the process supervisor needs 5 s to kill a group tha
 export type ActivityTable = Readonly<Record<string, ActivityFunction<never, unknown>>>;
 
 export interface ActivitiesOptions {
+  /** The activity functions by name. */
   readonly table: ActivityTable;
   readonly exec: Exec;
   readonly blobs: Blobs;
-  /** The thread that runs activities of kind `pure`. Without it, they are looked up in `table` like any other activity. */
+  /**
+   * The worker thread that runs activities of kind `pure`, which only compute. If there is no such thread, they are looked up in
+   * `table` like any other activity.
+   */
   readonly pure?: PureThread;
   /** Maximum concurrency by activity name. Default: 64. */
   readonly atOnce?: Readonly<Record<string, number>>;
@@ -36,14 +40,17 @@ export interface ActivitiesOptions {
   readonly resultBytesMax?: number;
 }
 
+/** One execution of an activity, from its request until its outcome is reported through `done`. */
 interface Attempt {
   readonly request: ActivityRequest;
   readonly done: (outcome: Outcome) => void;
   readonly abort: AbortController;
   deadline: Millis | null;
+  /** Cancels the deadline timer. */
   disarm: () => void;
   /** Starts the grace period. Non-null only while the function is running. */
   onStop: (() => void) | null;
+  /** Set once the outcome has been reported. */
   isOver?: true;
   /** The outcome fixed by a cancellation, a timeout or a rejection, possibly before the function has stopped. */
   decided: Outcome | null;
@@ -66,6 +73,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     return bulkhead;
   };
 
+  // Reports the outcome, and lets a waiting restart of the same activity proceed.
   const finish = (attempt: Attempt, outcome: Outcome): void => {
     attempt.disarm();
     attempt.isOver = true;
@@ -74,6 +82,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     attempt.done(outcome);
   };
 
+  // Queues an attempt, or ends it at once if its activity is unknown or the queue is full.
   const admit = (attempt: Attempt): void => {
     const { name, kind } = attempt.request;
     const known = Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
@@ -100,7 +109,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (attempt.decided !== null || attempt.isOver === true) return;
     const isPostponed = deadline !== null && attempt.deadline !== null && deadline >= attempt.deadline;
     attempt.deadline = deadline;
-    // Each step of a handler postpones its deadline. The timer is left in place and re-arms itself when it fires.
+    // An activity may postpone its deadline often, as a handler does with each step. The timer is then left in place, and re-arms
+    // itself when it fires.
     if (!isPostponed) arm(attempt);
   };
 
@@ -129,6 +139,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (bulkhead.isEmpty) bulkheads.delete(name);
   };
 
+  // Calls the activity's function. `settle` is called once: when the function ends, or when the grace period expires.
   const run = (attempt: Attempt, settle: (outcome: Outcome) => void): void => {
     const { request, abort } = attempt;
     const io: ActivityIo = {
@@ -150,8 +161,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       clearTimeout(grace);
       settle(attempt.decided ?? outcome!);
     };
-    // Not assigned directly: V8 allocates a function literal that is assigned to a property in the old generation, where it would
-    // keep the attempt alive.
+    // Defined separately to save memory. V8 allocates a function literal that is directly assigned to a property in the old
+    // generation of the heap, where it would keep the attempt from being collected early.
     const startGrace = (): void => void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
     attempt.onStop = startGrace;
     const call = async (): Promise<void> => {
@@ -199,6 +210,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   };
 }
 
+/** Identifies an attempt by its actor (`room`), the activity's key and its fencing token. */
 function attemptKey({ room, key, fence }: { readonly room: string; readonly key: string; readonly fence: number }): string {
   return `${room}\0${key}\0${fence}`;
 }

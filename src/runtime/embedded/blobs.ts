@@ -1,6 +1,6 @@
 /**
- * Stores blobs as files named by their SHA-256 hash, so identical content is stored once. Files are written atomically, and are
- * encrypted if the state directory has a data key.
+ * Stores blobs as files named by their SHA-256 hash, so identical content is stored once. Files are written atomically. They are
+ * encrypted if the parent of the blob directory holds an encryption key (`DataKey`).
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';

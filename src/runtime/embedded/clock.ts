@@ -6,7 +6,7 @@
 import type { Millis, MonotonicMillis } from '../../core/kernel/index.ts';
 import type { Clock } from '../../core/ports/index.ts';
 
-const DELAY_MS_MAX = 5000; // a deadline that passed during a suspension is at most this late
+const DELAY_MS_MAX = 5000; // the longest single timer, so a deadline that passes during a suspension is at most this late
 
 export interface ClockOptions {
   /** Lower bound on host time. Set it to the time of the last commit, so that time does not go back across a restart. */

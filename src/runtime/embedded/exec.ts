@@ -1,11 +1,14 @@
 /**
  * The interface for running a program (`Exec`), with its options and result. `direct` implements it with a plain child process.
- * Runs use the process supervisor in `warden/` instead, which can stop programs even if the host hangs.
+ * Runs use the process supervisor in `supervisor/` instead, which can stop programs even if the host hangs.
  */
 import { spawn } from 'node:child_process';
 import type { work } from '../../core/contracts/index.ts';
 
-/** What the program may access. `none` is unrestricted. The other modes need a sandbox backend (see `supervisor/sandbox.ts`). */
+/**
+ * What the program may access. The mode `full` restricts files and the network, `network only` restricts only the network, and
+ * `none` is unrestricted. The first two need a sandbox backend (see `supervisor/sandbox.ts`).
+ */
 export interface Sandbox {
   readonly mode: 'full' | 'network only' | 'none';
   /** Absolute directories that stay writable under `full`. */
@@ -14,7 +17,10 @@ export interface Sandbox {
   readonly readable?: readonly string[];
   /** Absolute paths that appear as an empty file or directory under `full`. Those that do not exist are ignored. */
   readonly hidden?: readonly string[];
-  /** The program's home directory. Under `full` it is writable if the kernel supports overlays, and the writes are discarded. */
+  /**
+   * The program's home directory. Under `full` it is writable if the kernel supports overlay file systems, and the writes are
+   * discarded.
+   */
   readonly home?: string;
   /** Existing directories that the program can write to under `full`, with every write discarded when it ends. */
   readonly layers?: readonly string[];
@@ -23,11 +29,20 @@ export interface Sandbox {
    * path did not exist before, it does not exist afterwards.
    */
   readonly preserved?: readonly string[];
-  /** A file below a `preserved` path that only the program sees. It is omitted if that path cannot be made writable. */
+  /**
+   * An extra file that only the program sees, placed below one of the `preserved` paths. It is omitted if the sandbox cannot make
+   * that path writable.
+   */
   readonly privateFile?: { readonly path: string; readonly text: string };
-  /** Build caches whose writes go to disk instead of memory. Needs `layersOnDisk` (supervisor/sandbox.ts). */
+  /**
+   * Build caches that the program can write to without changing the originals. Its writes go to disk instead of memory, which
+   * needs a machine that supports it (`layersOnDisk` in `supervisor/sandbox.ts`).
+   */
   readonly caches?: readonly CacheLayer[];
-  /** True when the program runs the user's own commit, so that what it adds to build caches may be shared with later programs. */
+  /**
+   * True if the program runs on the user's own commit instead of an agent's change. What it adds to build caches is then trusted,
+   * and may be shared with later programs.
+   */
   readonly seedsCaches?: boolean;
   readonly network: boolean;
   /** Loopback TCP ports of the machine that the program can reach without `network`. */
@@ -36,16 +51,22 @@ export interface Sandbox {
   readonly sockets?: readonly string[];
 }
 
-/** An overlay: the program sees `path` merged with `seed`, and can write to it without changing either. */
+/**
+ * A build cache as an overlay file system: the program sees the directory `path` merged with `seed`, and can write to it without
+ * changing either.
+ */
 export interface CacheLayer {
   readonly path: string;
-  /** Its files take precedence over those of `path`. */
+  /** A directory of files that earlier programs added to the cache. They take precedence over those of `path`. */
   readonly seed?: string;
   /** An empty directory for this program only, outside `writable`. The program's writes end up in its subdirectory `upper`. */
   readonly scratch: string;
 }
 
-/** The party that a program's resource usage is charged to. Programs with the same scope and name share one allowance. */
+/**
+ * The party that a program's resource usage is charged to. Programs with the same `scope` and name (`who`) share one set of
+ * limits.
+ */
 export interface Account {
   readonly scope: work.Over['scope'];
   readonly who: string;
@@ -67,8 +88,8 @@ export interface ExecOptions {
   /** The signal that the supervisor sends instead of SIGTERM. SIGKILL follows after the grace period. */
   readonly stopSignal?: 'SIGINT';
   /**
-   * Set if the program is expected to refresh a login token. A kill then waits briefly, until one of `files` changes or the lock
-   * file `turn` is deleted.
+   * Set if the program is expected to refresh a login token, which a kill at the wrong moment could lose. A kill then waits
+   * briefly, until one of the credential `files` changes or the lock file at the path `turn` is deleted.
    */
   readonly refresh?: { readonly turn: string; readonly files: readonly string[] };
   readonly stdin?: string;
@@ -77,7 +98,10 @@ export interface ExecOptions {
   readonly accounts?: readonly Account[];
   /** Additional halt scopes, such as `agent/a17` or `venue/x`. A halt of any of them, or of the whole host, kills the program. */
   readonly scopes?: readonly string[];
-  /** For Skein's own git commands. They leave no child processes and never open `/dev/stderr`, so support for both is skipped. */
+  /**
+   * Marks one of Skein's own git commands. These leave no child processes and never open `/dev/stderr`, so the supervisor skips
+   * its extra work for both cases.
+   */
   readonly plumbing?: boolean;
   /** Receives each chunk of stdout as it arrives. */
   readonly onStdout?: (chunk: Buffer) => void;
@@ -87,7 +111,10 @@ export interface ExecOptions {
 
 export interface ExecResult {
   readonly ended: 'exit' | 'signal' | 'timed-out' | 'output-limit' | 'over-limit' | 'cancelled' | 'not-started';
-  /** The exceeded limit. Set for `over-limit`, and for `cancelled` if the program was stopped to free a shared allowance. */
+  /**
+   * The limit that was exceeded. Set for `over-limit`, and for `cancelled` if the program was stopped because it shares an
+   * exceeded limit with other programs.
+   */
   readonly over?: work.Over;
   readonly exitCode: number | null;
   readonly signalName: string | null;

@@ -3,9 +3,11 @@ import { hash } from 'node:crypto';
 import { GcraTable, type RateLimit } from '../../core/structures/gcra.ts';
 
 const CLIENTS_MAX = 4_096;
+/** How many accepted and how many rejected credentials are remembered per client. */
 const CREDENTIALS_MAX = 16;
 const PENDING_MS = 40_000; // pending attempts expire, because a stream or a queued response may never close
 const BURST_SECONDS = 4;
+/** Indexes of a client's three rate limits: anonymous requests, authenticated requests and failed sign-ins. */
 const [ANONYMOUS, AUTHENTICATED, FAILURES] = [0, 1, 2];
 
 export class Clients {
@@ -32,7 +34,10 @@ class Client {
   readonly #rates: GcraTable;
   readonly #accepted = new Set<string>();
   readonly #rejected = new Set<string>();
-  /** Start times of unanswered requests with new credentials. They count as failures, or many could be tried in parallel. */
+  /**
+   * The start times of unanswered requests with new credentials, by the credential's hash. They count as failures for now, or a
+   * client could try many credentials in parallel.
+   */
   readonly #pending = new Map<string, number>();
 
   constructor(limits: readonly RateLimit[]) {
@@ -40,6 +45,7 @@ class Client {
     for (const key of limits.keys()) this.#rates.setLimit(key, key);
   }
 
+  /** Counts a request. Returns false if it exceeds the client's rate limit. */
   take(isAuthenticated: boolean): boolean {
     return this.#rates.take(isAuthenticated ? AUTHENTICATED : ANONYMOUS, now()) === 0;
   }

@@ -11,11 +11,14 @@ export interface GuardOptions {
   readonly tls?: { readonly cert: string; readonly key: string } | null;
   /** Whether a proxy appends the client's address to `X-Forwarded-For`. */
   readonly behindProxy?: boolean;
-  /** Compared with `Content-Length`. A listener that reads a body must also count its bytes. Default: 1 MiB. */
+  /**
+   * The largest request body. Only `Content-Length` is checked, so a listener that reads a body must also count its bytes.
+   * Default: 1 MiB.
+   */
   readonly bodyBytesMax?: number;
   /** Time limit for receiving a request, not for answering it. Default: 30 s. */
   readonly requestMsMax?: number;
-  /** Per client address. Default: 500. */
+  /** The rate limit for anonymous requests, per client address. Default: 500. */
   readonly requestsPerSecond?: number;
   /** Requests with valid credentials have a rate limit of their own, which anonymous requests cannot exhaust. */
   readonly isAuthenticated?: (request: IncomingMessage) => boolean;
@@ -52,6 +55,7 @@ export function createGuardedServer(
   const names = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
   const clients = new Clients(requestsPerSecond, AUTHENTICATED_PER_SECOND);
 
+  // Returns the status and message with which to reject a request, or null if it may proceed.
   function checkRequest(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
     const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();

@@ -7,7 +7,7 @@ import type { Millis } from '../../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../../core/ports/index.ts';
 import { Exchange, type ExchangeOptions, PRESSURED_ABOVE } from '../../../core/protocol/index.ts';
 
-const SWEEP_MS = 1000; // a sweep scans all queued messages, so an expiry is reported up to this late
+const SWEEP_MS = 1000; // how often queued messages are checked for expiry
 
 export interface BusOptions extends Omit<ExchangeOptions, 'onReady'> {
   /** The clock that senders use to timestamp their messages. */

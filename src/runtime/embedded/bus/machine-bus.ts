@@ -38,6 +38,7 @@ export class MachineBus implements Bus, Membership {
   readonly #options: MachineBusOptions;
   readonly #name: string;
   readonly #receivers = new Map<string, Receive>();
+  /** The groups, topics and pools that each local address has joined. They are joined again after a role change. */
   readonly #joined = new Map<string, Set<string>>();
   #bus: SocketHub | SocketSpoke | null = null;
   /** The bus that is delivering a message right now. After a role change, this may still be the previous bus. */
@@ -69,7 +70,10 @@ export class MachineBus implements Bus, Membership {
     return (this.#deliveringBus ?? this.#bus!).verify(envelope, again);
   }
 
-  /** Call when the identity has new certificates. Only spokes send theirs, because the hub does the checking. */
+  /**
+   * Call when this host has new certificates, which let it send messages for its agents. Only a spoke sends them, because the hub
+   * is the side that checks them.
+   */
   certify(): void {
     if (this.#bus instanceof SocketSpoke) this.#bus.certify();
   }
@@ -125,7 +129,8 @@ export class MachineBus implements Bus, Membership {
   }
 
   /**
-   * Follows the current hub, or tries to become the hub. `unreachable` is the revision of an entry whose hub does not respond.
+   * Becomes a spoke of the current hub, or tries to become the hub. `unreachable` is the revision of an entry whose hub does not
+   * respond, or 0.
    */
   async #elect(unreachable = 0): Promise<void> {
     const { register } = this.#options;
@@ -148,7 +153,8 @@ export class MachineBus implements Bus, Membership {
       if (swapped === null) await hub.close();
     }
     if (swapped === null) return this.#elect();
-    if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true }); // left behind by a killed process
+    // The previous hub's socket, which a killed process leaves behind.
+    if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true });
     this.#switchTo(hub, swapped);
   }
 
@@ -165,7 +171,7 @@ export class MachineBus implements Bus, Membership {
       onUnreachable: () => this.#scheduleElection(this.#revision),
       onBroken: (refusal, peer, fromPeer) => {
         this.#options.onBroken?.(refusal, peer, fromPeer);
-        // Replace a hub whose key is no longer valid.
+        // This host has rejected the hub's signature, so the hub's key is no longer valid. Elect another hub.
         if (refusal.reason === 'bad-signature' && !fromPeer) this.#scheduleElection(this.#revision);
       },
     });

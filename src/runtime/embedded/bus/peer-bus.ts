@@ -43,6 +43,7 @@ export class PeerBus implements Bus, Membership {
   /** The spoke connected to each peer, by host id. */
   readonly #peers = new Map<string, SocketSpoke>();
   readonly #receivers = new Map<string, Receive>();
+  /** The groups, topics and pools that each local address has joined, to repeat the joins for each new peer. */
   readonly #joined = new Map<string, Set<string>>();
   /** The hub or spoke that is delivering a message right now. */
   #deliveringBus: SocketHub | SocketSpoke;
@@ -54,6 +55,7 @@ export class PeerBus implements Bus, Membership {
     options.lines.listen({ line: (line) => this.#hub.accept(line), present: (host) => this.#connectToPeer(host) });
   }
 
+  /** Whether the transport is down. */
   get isAway(): boolean {
     return !this.#options.lines.isUp;
   }
@@ -67,7 +69,7 @@ export class PeerBus implements Bus, Membership {
     return this.#deliveringBus.verify(envelope, again);
   }
 
-  /** Call when the identity has new certificates, to send them to the peers. */
+  /** Sends the peers this host's certificates, which let it send messages for its agents. Call it when there are new ones. */
   certify(): void {
     this.#hub.certify();
   }

@@ -1,8 +1,10 @@
 /**
- * Options and acknowledgement logic shared by both ends of the socket bus, which connects processes over a Unix socket. One
- * process is the hub. It owns the exchange (routing and queues), so groups, pools, ordering and expiry work as they do within one
- * process. The other processes are spokes, which send and receive everything through the hub. The hub sends at most 256 messages
- * ahead of what a spoke's receiver has consumed, plus another 256 of priority 0.
+ * Options and acknowledgement logic shared by both ends of the socket bus, which connects processes over a Unix socket.
+ *
+ * One process is the hub. It does all routing and queueing, so ordering, expiry, groups (every member gets a message) and pools
+ * (one member gets it) work as they do within one process. The other processes are spokes, which send and receive everything
+ * through the hub. Messages travel in batches called frames. A spoke reports with `taken` which messages its receiver has
+ * consumed. The hub sends at most 256 messages ahead of that, plus another 256 of priority 0, the most urgent.
  *
  *   spoke ── frames, acknowledged by number ──▶ hub ── frames ──▶ spoke's receiver ── `taken` ──▶ hub
  *
@@ -15,7 +17,8 @@ import type { SocketIdentity, SocketLink } from './socket-link.ts';
 import { needsAck } from './socket-control.ts';
 
 const ACK_EVERY_FRAMES = 64; // acknowledge at least every 64 frames, counting those that contain only acknowledgements
-const ACK_EVERY_MESSAGES = 256; // a quarter of the send window; an acknowledgement costs as much as ten messages
+// A quarter of the messages that may be in flight; an acknowledgement costs as much as ten messages.
+const ACK_EVERY_MESSAGES = 256;
 const ACK_DELAY_MS = 2;
 const STALLED_MS = 30_000; // a peer that acknowledges nothing for this long is not reading, and is disconnected
 
@@ -23,7 +26,10 @@ export interface SocketBusOptions {
   /** Path of the Unix socket. Empty when another transport is used. */
   readonly path: string;
   readonly identity: SocketIdentity;
-  /** Peer-to-peer mode: the hub sends only its own host's messages. Spokes authorize each one and report rejections to it. */
+  /**
+   * Peer-to-peer mode, in which the hub sends only its own host's messages. Each spoke then checks the sender's authority itself,
+   * and reports rejections to the hub.
+   */
   readonly direct?: boolean;
   readonly now: () => Millis;
   readonly onUndelivered: (envelope: Envelope, refusal: Refusal) => void;
@@ -35,10 +41,14 @@ export interface SocketBusOptions {
    * true if the other side reported the error.
    */
   readonly onBroken?: (refusal: Refusal, peer: string | null, fromPeer: boolean) => void;
-  /** Called when a member of the realm sent something that a correct host never sends. The message was rejected. */
+  /**
+   * Called when a member of the realm sent something that a correct host never sends: a forged signature, or a message that
+   * bypassed its policy gate. The message was rejected.
+   */
   readonly onBreach?: (breach: 'bad-signature' | 'gate-bypass', peer: string, detail: string) => void;
   /**
-   * Called when properties were dropped from a message of another minor version, because the local receiver does not know them.
+   * Called when a message has another minor version of its contract, and properties that the local version does not know were
+   * dropped from it.
    */
   readonly onProjected?: (type: string, dropped: readonly string[]) => void;
 }

@@ -6,8 +6,17 @@ import type { Id, Millis, Priority } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, type Envelope, makeEnvelope, Type } from '../../../core/protocol/index.ts';
 
 /**
- * The contract of a control message. `do` is its kind, which determines the meaning of the other fields. A lane is the queue of
- * one of the four priorities.
+ * The contract of a control message. `do` is its kind, which determines the meaning of the other fields:
+ * - `attach`, `detach`: an address starts or stops receiving.
+ * - `join`, `leave`: an address enters or leaves a group (all members get each message) or a pool (one member gets it).
+ * - `to`: names the recipient of the messages that follow.
+ * - `got`: acknowledges frames, the batches in which messages travel.
+ * - `taken`, `back`, `resume`: a receiver has consumed messages, hands pool messages back, or is ready for more.
+ * - `pressed`: backpressure on an address starts or ends.
+ * - `undelivered`: returns an `envelope` with the `refusal` that explains why it was not delivered.
+ * - `certificate`, `signed`: carry an agent's certificate, or the author's signature of the next message.
+ *
+ * A lane is the queue of one of the four priorities.
  */
 export const LinkContract: Contract = defineContract(
   'bus.intent.link.v1',
@@ -39,7 +48,7 @@ export const LinkContract: Contract = defineContract(
      * - `got`: the number of the last frame received.
      * - `taken`: how many messages the receiver consumed, per lane.
      * - `back`: how many pool messages the receiver hands back, per lane.
-     * - `to`, which names the recipient of the following messages: [1] in pull mode, where each delivery needs a `resume`.
+     * - `to`: [1] if the recipient is in pull mode, where each delivery needs a `resume`, and otherwise [].
      * - `pressed`: [1] when backpressure for the address starts, [] when it ends.
      */
     counts: Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 4 }),

@@ -21,7 +21,7 @@ import { needsAck } from './socket-control.ts';
 
 const IN_FLIGHT_MAX = 1024;
 const IN_FLIGHT_BYTES_MAX: number = 4 * 1024 * 1024;
-const IN_FLIGHT_RESERVE = 256; // for control messages and replies
+const IN_FLIGHT_RESERVE = 256; // extra room in the send window for priority 0: control messages and replies
 const QUEUE_MAX: number = 64 * 1024; // the same limit as on the in-process bus
 const QUEUE_RESERVE = 1024;
 const FLUSH_MS = 1; // batching delay for messages that are not urgent; the minimum for a Node timer
@@ -57,9 +57,11 @@ export interface OutgoingOptions {
 /** The send queue for one peer. It outlives individual connections. */
 export class Outgoing {
   readonly #options: OutgoingOptions;
+  /** The envelopes that have not been sent yet, in one queue per priority. Priority 0 is the most urgent. */
   readonly #lanes: Lanes<Envelope> = new Lanes(QUEUE_MAX, QUEUE_RESERVE);
   #builder: FrameBuilder | null = null;
   #table: WireTable | null = null;
+  /** Envelopes that go out before those in `#lanes`, regardless of the send window. */
   #resend: Envelope[] = [];
   /** The latest acknowledgement for the other end. Acknowledgements are cumulative. */
   #latestAck: Envelope | null = null;
@@ -148,6 +150,7 @@ export class Outgoing {
     });
   }
 
+  /** Builds and writes frames until the queue is empty, the send window is full or the socket's buffer is full. */
   #flush(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
@@ -157,7 +160,8 @@ export class Outgoing {
         this.#builder = new FrameBuilder(line.table);
         this.#table = line.table;
       }
-      // Bypass the window only while the peer owes an acknowledgement, so that the stall timeout bounds the excess.
+      // The window is completely full, so put the latest acknowledgement in `#resend`, which bypasses it. Do so only while the
+      // peer owes an acknowledgement: a peer that stays silent is then disconnected, which limits how far the window is exceeded.
       if (this.#messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE && this.#latestAck !== null && this.unackedSince !== null) {
         this.#resend.push(this.#latestAck);
         this.#latestAck = null;
@@ -185,6 +189,9 @@ export class Outgoing {
     }
   }
 
+  /**
+   * Adds an envelope to the frame, preceded by its signature if it has one. Refuses it if both do not fit into an empty frame.
+   */
   #add(builder: FrameBuilder, envelope: Envelope): 'added' | 'full' | Refusal {
     const before = this.#options.before(envelope);
     if (before === null) return builder.add(envelope);
@@ -192,10 +199,14 @@ export class Outgoing {
     const first = builder.add(before);
     if (first !== 'added') return first;
     const added = builder.add(envelope);
-    if (added !== 'full' || !alone) return added; // a signature left at the end of a frame is repeated in the next
+    if (added !== 'full' || !alone) return added; // if only the signature fitted, both are added to the next frame
     return { reason: 'invalid', detail: `message ${envelope.id} and its signature do not fit into ${FRAME_BYTES_MAX} bytes` };
   }
 
+  /**
+   * Returns the next envelope that the send window allows, without removing it. `adding` is the number of envelopes in the frame
+   * being built. Once the window is full, only priority 0 may use the reserve.
+   */
   #next(adding: number): Envelope | undefined {
     const resend = this.#resend[0];
     if (resend !== undefined) return resend; // a resent message was already admitted to the window

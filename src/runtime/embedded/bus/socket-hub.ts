@@ -1,11 +1,16 @@
 /**
- * The hub of the socket bus: the process that owns the exchange (routing and queues) and serves the other processes, called
- * spokes. Pool messages that a disconnected member had not consumed go to another member. Queued messages are lost when the hub
- * exits, so a sender that needs delivery keeps a message until it is acknowledged.
+ * The hub of the socket bus: the process that owns the exchange (`#bus`, which routes and queues messages) and serves the other
+ * processes, called spokes. Queued messages are lost when the hub exits, so a sender that needs delivery keeps a message until it
+ * is acknowledged.
  *
- * The hub tells spokes which audiences are under backpressure, so `pressured` works in every process. It also checks that a spoke
- * is authorized to send each message. Receiving spokes trust that check, unless the contract requires the author's signature,
- * which then travels with the message.
+ * A spoke attaches the addresses at which it receives, and the hub sends it a limited number of messages in advance (prefetch).
+ * Messages queue in four lanes, one per priority. A message for a pool goes to any one member, and to another member if the first
+ * disconnects before consuming it. The control messages (`taken`, `resume` and so on) are defined in `socket-control.ts`. With
+ * `options.direct` (peer-to-peer mode), the hub routes only its own host's messages.
+ *
+ * The hub tells spokes which destinations (audiences) are under backpressure, so `pressured` works in every process. It also
+ * checks that a spoke is authorized to send each message. Receiving spokes trust that check, unless the contract requires the
+ * author's signature, which then travels with the message.
  */
 import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
@@ -20,23 +25,28 @@ import { SocketTrust } from './socket-trust.ts';
 import { isMessage, type ControlMessage, controlEnvelope, parseControlMessage } from './socket-control.ts';
 
 const PREFETCH_MAX = 256; // prefetch per address: about what a receiver handles in one turn
+/** Additional prefetch for priority 0, the most urgent. */
 const PREFETCH_RESERVE = 256;
 const SPOKES_MAX = 256; // processes on one machine, or hosts in one realm
 const SOURCES_MAX: number = 64 * 1024; // senders whose spoke is remembered, in order to return undelivered messages
 const SWEEP_MS = 1000;
-const OVERLOADS_MAX = 4096; // per second; a spoke that keeps sending to a full queue crowds out the others
-const PRESSURE_POLL_MS = 1; // backpressure poll interval; far shorter than the backlog takes, so receivers never idle
+const OVERLOADS_MAX = 4096; // a spoke that sends this many messages to full queues in one second is disconnected
+const PRESSURE_POLL_MS = 1; // how often to check whether backpressure has ended; short, so that receivers never run out of work
 
 /** Delivery state of one address on a spoke. `ahead` has the messages sent but not yet consumed, per priority lane. */
 interface Forward {
   spoke: Spoke;
   readonly ahead: [Envelope[], Envelope[], Envelope[], Envelope[]];
+  /** The total number of messages in `ahead`. */
   count: number;
   /** The exchange has demoted this slow receiver to pull mode, in which it must ask for messages with `resume`. */
   pull: boolean;
   /** The receiver handed pool messages back. They go to other members until it sends `resume`. */
   full: boolean;
-  /** The spoke has been notified of pull mode, so only `resume` triggers further deliveries, and `taken` does not. */
+  /**
+   * The spoke has been told that the address is in pull mode. From then on, only `resume` triggers further deliveries, and
+   * `taken` does not.
+   */
   told: boolean;
 }
 
@@ -48,6 +58,7 @@ interface Spoke {
   link: SocketLink | null;
   /** Messages from this spoke that found a full queue in the current second. */
   overloads: number;
+  /** The sender of the spoke's previous message, which saves updating `#sources` for each message. */
   lastSource: string;
 }
 
@@ -57,6 +68,7 @@ export class SocketHub implements Bus, Membership {
   readonly #spokes = new Map<string, Spoke>();
   /** Delivery state by address. */
   readonly #forwards = new Map<string, Forward>();
+  /** The spoke of each sender, to which its undelivered messages are returned. */
   readonly #sources = new Map<string, Spoke>();
   /** Audiences under backpressure, with the spokes that have been notified. */
   readonly #backpressure = new Map<string, Set<Spoke>>();
@@ -85,7 +97,10 @@ export class SocketHub implements Bus, Membership {
     return this.#trust.verify(envelope, again);
   }
 
-  /** Resends this host's certificates to all connected spokes. Call it when there are new ones. */
+  /**
+   * Resends this host's certificates, which let it send messages for its agents, to all connected spokes. Call it when there are
+   * new ones.
+   */
   certify(): void {
     for (const spoke of this.#spokes.values()) if (spoke.link !== null) this.#certify(spoke);
   }
@@ -140,7 +155,8 @@ export class SocketHub implements Bus, Membership {
   accept(socket: Line): void {
     let spoke: Spoke | null = null;
     const acks = new AckScheduler((frames) => {
-      // Frame numbers are per connection. On a newer connection, this number would acknowledge the wrong frames.
+      // Frames are numbered per connection. Do not acknowledge if the spoke has reconnected, because the number would refer to
+      // the wrong frames.
       if (spoke?.link === connection)
         spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
     });
@@ -192,7 +208,8 @@ export class SocketHub implements Bus, Membership {
     spoke.link = connection;
     spoke.lastSource = '';
     spoke.to = ['', '', '', ''];
-    // Unconsumed messages are resent from `#forwards` once the spoke attaches its addresses again.
+    // Of what was queued for the old connection, keep only the `undelivered` reports. Unconsumed messages are resent from
+    // `#forwards` once the spoke attaches its addresses again.
     spoke.outgoing.connect(connection, (envelope) => parseControlMessage(envelope)?.do === 'undelivered');
     if (this.#options.direct === true) this.#certify(spoke);
     return spoke;
@@ -260,6 +277,7 @@ export class SocketHub implements Bus, Membership {
     for (const envelope of back) this.#bus.send(envelope);
   }
 
+  /** Handles one envelope from a spoke: authorizes and routes an application message, or applies a control message. */
   #receive(spoke: Spoke, connection: SocketLink, envelope: Envelope): void {
     if (isMessage(envelope)) {
       const refusal = this.#trust.authorize(envelope, connection);
@@ -355,7 +373,7 @@ export class SocketHub implements Bus, Membership {
     };
     forward.spoke = spoke;
     forward.told = false;
-    forward.full = false; // the spoke does not know this flag was set, so it would never send `resume`
+    forward.full = false; // a newly attached receiver would never send the `resume` that clears this flag
     this.#forwards.set(address, forward);
     for (const envelope of forward.ahead.flat()) this.#forward(forward, address, envelope);
     this.#bus.detach(address);
@@ -370,6 +388,10 @@ export class SocketHub implements Bus, Membership {
     });
   }
 
+  /**
+   * Queues a message for the spoke, preceded by a `to` message if the lane's recipient or the pull mode has changed. Returns
+   * false if the spoke's queue is full.
+   */
   #forward(forward: Forward, address: string, envelope: Envelope): boolean {
     const { spoke, pull } = forward;
     const lane = envelope.priority;
@@ -382,6 +404,7 @@ export class SocketHub implements Bus, Membership {
     return spoke.outgoing.push(envelope);
   }
 
+  /** Reports an undelivered message to the spoke that sent it, or to the local host if that is not possible. */
   #undelivered(envelope: Envelope, refusal: Refusal): void {
     const spoke = this.#sources.get(envelope.source);
     if (spoke !== undefined && refusal.reason === 'overloaded' && (spoke.overloads += 1) === OVERLOADS_MAX) {

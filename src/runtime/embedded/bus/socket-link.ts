@@ -1,7 +1,8 @@
 /**
- * One authenticated connection between two hosts. It performs the handshake (`ConnectionSetup`), then exchanges frames under the
- * resulting session, which it renews when the session or a key is about to expire. Every incoming frame is authenticated by
- * `FrameAuthenticator`. On an error it sends the peer the reason and closes. Queueing and routing are left to the hub and the spoke.
+ * One authenticated connection between two hosts. It performs the handshake (`ConnectionSetup`), which yields a session with a
+ * shared key. It then exchanges frames (batches of messages), and renews the session when it or a host's key is about to expire.
+ * On an error it sends the peer the reason and closes. Queueing and routing are left to the users of the link, `SocketHub` and
+ * `SocketSpoke`.
  */
 import { randomBytes } from 'node:crypto';
 import { assert, equalBytes, type Millis } from '../../../core/kernel/index.ts';
@@ -41,6 +42,7 @@ export interface SocketIdentity {
   /** Increases with every start of the host. */
   readonly incarnation: number;
   readonly crypto: Crypto;
+  /** The public keys of the realm's members. */
   readonly ring: KeyRing;
   /**
    * Updates the key ring from the membership log, in case the peer has just joined. May return a promise, which never rejects.
@@ -61,6 +63,7 @@ export interface SocketIdentity {
 export interface LinkOptions {
   readonly socket: Line;
   readonly identity: SocketIdentity;
+  /** Authenticates each incoming frame. */
   readonly door: FrameAuthenticator;
   readonly now: () => Millis;
   /** The host with which this side starts the handshake, or null on the listening side. */
@@ -141,6 +144,7 @@ export class SocketLink implements FrameLine {
     if (rotated || session.renewalDue(now)) this.startHandshake();
   }
 
+  /** Finishes an outgoing frame with a MAC or a signature. Returns null if the session must be renewed first. */
   seal(builder: FrameBuilder): Uint8Array | null {
     const { identity, now, nextSigned } = this.#options;
     const { session } = this.#established!;
@@ -169,6 +173,7 @@ export class SocketLink implements FrameLine {
     this.#options.onBroken(refusal, this.peer, fromPeer);
   }
 
+  /** Handles one unit of the byte stream: a handshake record, or a frame to authenticate and decode. */
   #receive(unit: Uint8Array): void {
     if (this.#closed) return;
     if (this.#buffered !== null) return void this.#buffered.push(unit);
@@ -192,7 +197,8 @@ export class SocketLink implements FrameLine {
       if (!read.ok) return this.closeWithError(read.refusal);
       envelopes.push(read.value);
     }
-    // A certificate is sent only once and its agent may have just joined, so refresh the key ring before checking it.
+    // A certificate, which lets the peer send for an agent, arrives only once. The agent may have just joined the realm, so
+    // refresh the key ring before the certificate is checked.
     const refreshing = envelopes.some(isCertificate) ? identity.refresh?.() : undefined;
     if (refreshing === undefined) this.#options.onFrame(envelopes);
     else void this.#deliverAfterRefresh(refreshing, envelopes);
@@ -204,12 +210,17 @@ export class SocketLink implements FrameLine {
     this.socket.pause();
     await refreshing;
     this.#buffered = null;
-    if (this.#closed || this.socket.destroyed) return; // unacknowledged, so it is resent on the next connection
+    // The frame stays unacknowledged, so the peer resends it on its next connection.
+    if (this.#closed || this.socket.destroyed) return;
     this.socket.resume(); // takes effect in a later tick
     this.#options.onFrame(envelopes);
     for (const unit of buffered) this.#receive(unit);
   }
 
+  /**
+   * Advances the handshake, or begins to answer a new one. Each step may yield a record to `send`, and `met` is the established
+   * connection once the handshake is complete.
+   */
   #handleHandshakeRecord(bytes: Uint8Array): void {
     const { now, peer } = this.#options;
     const time = now();

@@ -1,7 +1,10 @@
 /**
  * A spoke of the socket bus: a process that reaches all others through the hub, which routes the messages. It reconnects
- * automatically until it is closed, and then resends unacknowledged messages first, in order. The control messages (`to`,
- * `taken`, `back` and so on) are defined in `socket-control.ts`.
+ * automatically until it is closed. After a reconnect it first resends the unacknowledged messages, in order.
+ *
+ * The hub sends a limited number of messages in advance (prefetch), and the spoke reports with the control message `taken` which
+ * ones were consumed. A message for a pool may go to any member, so a busy receiver returns it with `back`. `to` names the
+ * recipient of the messages that follow. All control messages are defined in `socket-control.ts`.
  */
 import { connect } from 'node:net';
 import { assert, type Priority } from '../../../core/kernel/index.ts';
@@ -26,14 +29,15 @@ const SWEEP_MS = 1000;
 const RETRY_MS = 10;
 const RETRY_MS_MAX = 1000;
 
-/** One address attached on this spoke. Its own exchange buffers prefetched messages in four lanes, one per priority. */
+/** One address attached on this spoke. `exchange` is its queue of prefetched messages, with four lanes, one per priority. */
 interface LocalReceiver {
   readonly receive: Receive;
   exchange: Exchange;
-  /** Pull mode: the hub delivers only after each `resume`. */
+  /** Pull mode, which the hub imposes on a slow receiver: it delivers only after each `resume`. */
   pull: boolean;
   /** The receiver declined a pool message and has not called `resume` since. */
   full: boolean;
+  /** For each lane, the number of consumed messages that have not been reported to the hub yet. */
   taken: [number, number, number, number];
 }
 
@@ -53,7 +57,7 @@ export class SocketSpoke implements Bus, Membership {
   #hub: { readonly host: string; readonly path: string };
   readonly #locals = new Map<string, LocalReceiver>();
   readonly #joined = new Map<string, Set<string>>();
-  /** Audiences that are under backpressure in the hub. */
+  /** The destinations for which the hub has reported backpressure. */
   readonly #backpressure = new Set<string>();
   #socket: Line | null = null;
   /** Set once the handshake has completed. */
@@ -87,7 +91,7 @@ export class SocketSpoke implements Bus, Membership {
     return this.#trust.verify(envelope, again);
   }
 
-  /** Resends this host's certificates. Call it when there are new ones. */
+  /** Resends this host's certificates, which let it send messages for its agents. Call it when there are new ones. */
   certify(): void {
     for (const control of this.#trust.certificates()) this.#sendControl(control);
   }
@@ -182,7 +186,7 @@ export class SocketSpoke implements Bus, Membership {
       },
     });
     const stopTimeoutChecks = sharedInterval(SWEEP_MS, () => {
-      if (!this.#closed) connection.checkTimeouts(); // on close, the keys are wiped before the socket emits `close`
+      if (!this.#closed) connection.checkTimeouts(); // after `close()`, the keys may be wiped before this timer is stopped
     });
     let absent = false;
     socket.on('connect', () => connection.startHandshake());
@@ -204,6 +208,7 @@ export class SocketSpoke implements Bus, Membership {
     });
   }
 
+  /** Restores this spoke's state on a new connection: its certificates, attached addresses and memberships. */
   #onHandshake(connection: SocketLink): void {
     this.#link = connection;
     this.#failures = 0;
@@ -228,7 +233,7 @@ export class SocketSpoke implements Bus, Membership {
       const address = this.#recipientByLane[envelope.priority];
       const refusal = this.#trust.authorize(envelope, connection);
       if (refusal !== null) return this.#reject(address, envelope, refusal);
-      // If the address is detached, the hub still has the message.
+      // If the address has been detached, the message is ignored here. The hub keeps it until it is reported as consumed.
       return this.#locals.get(address)?.exchange.arrive(address, envelope);
     }
     const control = parseControlMessage(envelope);
@@ -256,8 +261,9 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   /**
-   * Rejects a message and frees its prefetch slot, by id because other messages may be queued before it. The reason is sent only
-   * in peer-to-peer mode, where the hub is the sender. A relaying hub does its own checks.
+   * Rejects a message, and reports it as `taken` to free its prefetch slot. The report names the message by id, because others
+   * may be queued before it. The reason is sent only in peer-to-peer mode (`direct`), where the hub is the message's sender. A
+   * hub that relays for others does its own checks.
    */
   #reject(address: string, envelope: Envelope, refusal: Refusal): void {
     this.#sendControl({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
@@ -276,7 +282,7 @@ export class SocketSpoke implements Bus, Membership {
     });
   }
 
-  /** Counts a consumed message. Counts are reported once per turn and before `back`, since both count from the head of a lane. */
+  /** Counts a consumed message for the next report to the hub. */
   #countConsumed(address: string, lane: Priority): void {
     const local = this.#locals.get(address);
     if (local === undefined) return;
@@ -284,6 +290,10 @@ export class SocketSpoke implements Bus, Membership {
     this.#reportSoon();
   }
 
+  /**
+   * Once per event loop turn, reports the consumed messages and hands back the pool messages of full receivers. `taken` must
+   * precede `back`, because the hub counts both from the head of a lane.
+   */
   #reportSoon(): void {
     if (this.#reporting) return;
     this.#reporting = true;

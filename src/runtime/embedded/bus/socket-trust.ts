@@ -1,7 +1,8 @@
 /**
- * Authentication and authorization for one process on the socket bus. It creates the authenticated connections, uses `SenderAuthenticator`
- * to check that a peer may send each message in its author's name, and exchanges the signatures and certificates that this needs.
- * It also drops message properties that a local receiver's contract version does not know.
+ * Authentication and authorization for one process on the socket bus. It creates the authenticated connections, and uses
+ * `SenderAuthenticator` to check that a peer may send each message in its author's name. That check needs certificates, by which
+ * an agent lets a host send for it, and for some contracts the author's own signature. Both travel as control messages, which
+ * this class writes and reads. It also drops message properties that a local receiver's contract version does not know.
  */
 import { base64, fromBase64, fromHex } from '../../../core/kernel/index.ts';
 import {
@@ -17,7 +18,7 @@ import { type Line, Outgoing } from './socket-frames.ts';
 import { type LinkOptions, SocketLink } from './socket-link.ts';
 import { type ControlMessage, controlEnvelope, LinkContract } from './socket-control.ts';
 
-const LINK_NUMBER = 20; // wire number of the control contract; unused by the catalogue, and below those of fleets
+const LINK_NUMBER = 20; // wire number of the control contract; no other built-in or fleet contract has it
 const REJECTIONS_MAX = 16; // rejected messages after which a connection is closed
 
 interface ConnectionState {
@@ -36,7 +37,10 @@ export class SocketTrust {
   /** The message being delivered, as the receiver sees it and as it was before unknown properties were dropped. */
   #delivering: readonly [Envelope, Envelope] | null = null;
 
-  /** `relayed` is true if incoming messages have already been authorized by the hub. */
+  /**
+   * `relayed` is true if incoming messages come through a hub, the process that routes the bus, which has already authorized
+   * them.
+   */
   constructor(options: SocketBusOptions, relayed: boolean) {
     const { realm, host, ring, contracts, signer } = options.identity;
     contracts.add(LinkContract, LINK_NUMBER);
@@ -51,6 +55,7 @@ export class SocketTrust {
     });
   }
 
+  /** Creates an authenticated connection. `peer` is the host to connect to, or null on the listening side. */
   link(socket: Line, peer: string | null, on: Pick<LinkOptions, 'onMet' | 'onRenewed' | 'onFrame'>): SocketLink {
     const { identity, now, onBroken } = this.#options;
     const connection = new SocketLink({
@@ -72,6 +77,7 @@ export class SocketTrust {
     return connection;
   }
 
+  /** Creates a send queue that puts the author's signature, if there is one, in front of each message. */
   outgoing(onRefused: (envelope: Envelope, refusal: Refusal) => void): Outgoing {
     const { now } = this.#options;
     const before = (envelope: Envelope): Envelope | null => {
@@ -122,13 +128,17 @@ export class SocketTrust {
     this.#countRejection(refusal, from);
     const { identity, onBreach } = this.#options;
     if (signature !== null) this.#reportForgery(refusal, fromHex(envelope.keyId), from.peer!);
-    // A correct bus signs every gated message, so an unsigned one bypassed the sender's bus and its policy gate.
+    // A contract with the risk `gated` needs a policy decision, and a correct sender always signs such a message. An unsigned one
+    // has therefore bypassed the sender's bus and its policy gate.
     else if (refusal.reason === 'bad-signature' && identity.contracts.get(envelope.type)?.risk === 'gated')
       onBreach?.('gate-bypass', from.peer!, refusal.detail);
     return refusal;
   }
 
-  /** The message currently being delivered was already authorized or was sent locally, so it is checked only for revocation. */
+  /**
+   * Checks a message's authenticity for the local host. The message that is being delivered right now was already authorized or
+   * was sent locally, so it is only checked for a revoked key.
+   */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     const { now } = this.#options;
     if (this.#delivering?.includes(envelope) === true) return this.#speakers.revoked(envelope, now());
@@ -157,7 +167,10 @@ export class SocketTrust {
     };
   }
 
-  /** Reports a bad signature as a breach, but only if the key is currently valid. A revoked or unknown key is merely rejected. */
+  /**
+   * Reports a bad signature as a security violation (`onBreach`), but only if the key is currently valid, in which case
+   * `ring.accepts` returns null. A message with a revoked or unknown key is merely rejected.
+   */
   #reportForgery(refusal: Refusal, key: Uint8Array | null, peer: string): void {
     const { identity, now, onBreach } = this.#options;
     if (refusal.reason !== 'bad-signature' || key === null || identity.ring.accepts(key, now()) !== null) return;

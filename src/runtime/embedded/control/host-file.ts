@@ -53,7 +53,7 @@ export async function serveHost(
   };
 }
 
-/** Publishes the draft as the host file. Returns false if the file of a live host already exists. */
+/** Publishes the temporary file `draft` as the host file. Returns false if the file of a live host already exists. */
 function claimHostFile(draft: string, hostFile: string): boolean {
   for (;;) {
     try {

@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { LineFramer } from '../line-framer.ts';
 
 export const REQUEST_BYTES_MAX: number = 64 * 1024;
-const CLIENTS_MAX = 64; // a terminal, an editor and a dashboard each poll over one connection
+const CLIENTS_MAX = 64; // ample: a terminal, an editor or a dashboard needs only one connection
 const IDLE_MS_MAX = 60_000;
 const PATH_BYTES_MAX = 103; // the limit on macOS; Linux allows 107
 
@@ -110,6 +110,7 @@ function listen(server: Server, path: string): Promise<void> {
 /** Handles one client's requests sequentially. Reading is paused while a request is being handled. */
 function serveClient(socket: Socket, handler: ControlHandler, idleMsMax: number): void {
   const framer = new LineFramer(REQUEST_BYTES_MAX);
+  // The requests that wait to be handled. Null stands for a line that was too long.
   let lines: (string | null)[] = [];
   let busy = false;
   socket.setTimeout(idleMsMax).on('timeout', () => socket.destroy());

@@ -22,7 +22,10 @@ const salsa = (): Salsa => (loaded ??= createRequire(import.meta.url)('@noble/ci
 
 type Boxes = Pick<Crypto, 'boxKey' | 'seal' | 'unseal'>;
 
-/** Returns the box functions. `sodium` is null if libsodium is unavailable, which does not change the output. */
+/**
+ * Returns the functions that derive a key for two parties (`boxKey`), encrypt (`seal`) and decrypt (`unseal`). `agree` is X25519
+ * key agreement. `sodium` is null if libsodium is unavailable, which does not change the output.
+ */
 export function boxes(agree: Crypto['agree'], sodium: Sodium | null): Boxes {
   return {
     boxKey(secretKey, publicKey) {

@@ -67,7 +67,10 @@ export function nativeCrypto(sodium: Sodium, mac: Mac): Crypto {
   };
 }
 
-/** Compares in constant time. This keeps a secret that was wiped in place from signing through the cache. */
+/**
+ * Whether a cached key still belongs to `seed`, compared in constant time. A seed that was wiped in place no longer matches, so
+ * it cannot keep signing through the cache.
+ */
 function sameSeed(secretKey64: Uint8Array, seed: Uint8Array): boolean {
   let difference = 0;
   for (let i = 0; i < 32; i++) difference |= secretKey64[i]! ^ seed[i]!;

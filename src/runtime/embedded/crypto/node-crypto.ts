@@ -1,7 +1,7 @@
 /**
  * Implements the `Crypto` interface on node:crypto, for machines without a libsodium binary. It produces and accepts exactly the
- * same bytes as libsodium. Some OpenSSL versions accept inputs that libsodium rejects (low-order keys and commitments, unreduced
- * coordinates), so these are rejected here first.
+ * same bytes as libsodium. Some OpenSSL versions accept Ed25519 inputs that libsodium rejects: a public key or a signature's
+ * point R that has low order or a non-canonical encoding. `isStrictPoint` rejects these first.
  */
 import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject, sign, verify } from 'node:crypto';
 import { assert, concat, equalBytes, fromHex } from '../../../core/kernel/index.ts';

@@ -16,8 +16,8 @@ export interface StoreCipher {
 }
 
 /**
- * Encrypts a commit's records and ledger entries, except membership and erasure entries. Verifiers must read those, and they
- * contain no payload.
+ * Encrypts a commit's records and ledger entries. Ledger entries of the kinds `membership` and `erasure` stay readable, because
+ * verifying the ledger needs them and they contain no message payload.
  */
 export function encryptCommit(cipher: StoreCipher | null | undefined, commit: Commit): Commit {
   if (cipher == null) return commit;

@@ -13,7 +13,10 @@ export interface ClusterLease {
 
 const activeLeases = new Map<ClusterLease, string>();
 
-/** Creates a lease, initially expired. Until it is released, hosts in this process that use the halt record at `path` need it. */
+/**
+ * Creates a lease that is initially expired. Until `release` is called, the hosts in this process that use the halt record at
+ * `path` may start effects only while a lease is valid.
+ */
 export function holdClusterLease(path: string): ClusterLease {
   const lease: ClusterLease = { until: -Infinity, release: () => void activeLeases.delete(lease) };
   activeLeases.set(lease, path);

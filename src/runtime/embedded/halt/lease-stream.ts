@@ -1,17 +1,20 @@
 /**
- * Lets one machine (the follower) obey the halt record of another (the holder), over any stream, such as a pipe or `ssh`. The
- * follower may start effects only while it has a permission lease from the holder.
+ * Lets one machine (the follower) obey the halt record of another (the holder), over any stream, such as a pipe or `ssh`. A halt
+ * record (`register`) is a machine's log of signed halt orders. The follower may start effects only while it has a lease: a
+ * short-lived permission from the holder.
  *
- * Twice a second, and immediately after a halt, the holder sends a grant (the `word` field): when it read its record, and the
- * latest epoch (order number) in it. Signed orders that the follower lacks are attached. A follower with a synchronized clock
- * counts its lease from the grant's time. Any other follower requests each lease (`question`) and counts from its request. The
- * follower stores orders and leases in its own halt record, which its hosts and supervisors check before each effect.
+ * Twice a second, and immediately after a halt, the holder sends a grant. Its `word` field says when the holder read its record,
+ * and gives the latest epoch in it. Signed orders that the follower lacks are attached. A follower with a synchronized clock
+ * counts its lease from the grant's time. Any other follower requests each lease with a numbered `question`, and counts from the
+ * time of its request. The follower stores orders and leases in its own halt record, which its hosts and supervisors check before
+ * each effect.
  *
  *   holder     first { protocol, authority }, then repeatedly { word, orders, publicKey, signature }
  *   follower   first { session, after, who }, then { question } if its clock is not synchronized,
  *              and { epoch, stopped, left } to acknowledge each halt
  *
- * Each line is one JSON document. Grants are signed together with the session id, so they cannot be forged or replayed.
+ * `authority` lists the holder's operators, and `after` is the last epoch that the follower already has. Each line is one JSON
+ * document. Grants are signed together with the connection's random `session` id, so they cannot be forged or replayed.
  */
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
@@ -102,15 +105,18 @@ export interface FollowOptions {
   readonly clockBound: Millis;
   /** The name under which the follower acknowledges halts in the holder's record. */
   readonly who: string;
-  /** Returns the result of a halt, given its local epoch, or null while local acknowledgements are outstanding. */
+  /**
+   * Returns the result of a halt, or null while local acknowledgements are outstanding. The argument is the halt's epoch in the
+   * follower's own record, which differs from its epoch in the holder's.
+   */
   readonly halted: (epoch: number) => HaltResult | null;
   /** Called whenever a lease arrives. */
   readonly onLease: () => void;
 }
 
 /**
- * Follows the holder until the stream ends, and rejects if a message cannot be verified. After the first connection, the local
- * record keeps following the holder's and needs its leases.
+ * Follows the holder until the stream ends, and rejects if a message cannot be verified. Following is permanent: after the first
+ * connection, this machine needs the holder's leases even when this function is not running.
  */
 export async function followLeases({ readable, writable }: TwoWayStream, options: FollowOptions): Promise<void> {
   const { register, operator, clockBound, who, halted, onLease } = options;
@@ -118,6 +124,8 @@ export async function followLeases({ readable, writable }: TwoWayStream, options
   const keeper = new LeaseKeeper();
   const send = (value: FollowerMessage): void => void writable.write(`${JSON.stringify(value)}\n`);
   let unacknowledged: number[] = [];
+  // Requests a lease if one is due, and sends the acknowledgements that are ready. `hereOf` maps an epoch of the holder to the
+  // local one.
   const tick = (): void => {
     const question = keeper.requestIfDue(clockBound, machineNow());
     if (question !== null) send({ question });
@@ -149,7 +157,7 @@ export async function followLeases({ readable, writable }: TwoWayStream, options
         unacknowledged = register
           .read()
           .followed!.inForce(null)
-          .map(({ order }) => order.epoch); // the previous connection may have lost these acknowledgements
+          .map(({ order }) => order.epoch); // acknowledge again, in case the previous connection lost these
         tickTimer ??= setInterval(tick, REQUEST_CHECK_MS);
         continue;
       }

@@ -14,9 +14,12 @@ import { type AskPassphrase, isPem, openPersonalKey } from '../personal-key.ts';
 export interface Operator {
   readonly name: string;
   readonly publicKey: string;
-  /** The halt authority (list of signers) in which this operator is the only signer. */
+  /** A list of authorized signers that contains only this operator, for creating a new log of halt orders. */
   readonly alone: HaltAuthority;
-  /** Signs an order in the role that this key has in the log. Of several roles, it prefers one that has not confirmed yet. */
+  /**
+   * Signs an order in the role that this key has in the log. If the key has several roles, it uses one that has not confirmed the
+   * order yet.
+   */
   readonly sign: (order: HaltOrder, log: HaltLog) => readonly HaltSignature[];
   /** The signer that admits members to this repository's realms. */
   readonly key: Signer;
@@ -57,6 +60,10 @@ function operatorFromSeed(seed: Uint8Array): Operator {
   };
 }
 
+/**
+ * Chooses the role to sign in. Two kinds of order need confirmations from several roles: a resume of the halt with the epoch
+ * `names`, and a change of the operators to `authority`. The role `HALTS_ONLY` cannot confirm either.
+ */
 function roleFor({ names, authority, at }: HaltOrder, log: HaltLog, publicKey: string): string {
   const ownRoles = signerRoles(log.authority.signers, publicKey);
   const { roles } = authority === undefined ? log.confirmed(names ?? 0, at) : log.confirmedOperators(authority, at);

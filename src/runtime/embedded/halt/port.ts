@@ -1,17 +1,20 @@
 /**
- * Implements a host's `Halt` port on the halt record, the shared file of halt orders. Each successful read of the record renews
- * the host's permission lease, without which it starts no effect. The record is read before each effect, and ten times a second
- * so that running work is stopped too. If reads fail, the host continues only until its last lease expires.
+ * Implements a host's `Halt` port on the halt record (`register`), the shared file of halt orders. A host starts effects only
+ * while it has a lease, a short-lived permission that each successful read of the record renews. The record is read before each
+ * effect, and ten times a second so that running work is stopped too. If reads fail, the host continues only until its last lease
+ * expires.
  *
- * No separate process issues leases, so none can arrive late (decision 036). If the record follows another machine's, a read is
- * only as fresh as the last lease from that machine (decision 037).
+ * The host grants itself these leases, so none can be delayed on its way from another process (design decision 036). If the
+ * record follows another machine's, a read is only as fresh as the last lease from that machine (design decision 037).
+ *
+ * The type `HaltRecord` is a single order, in the form that the port reports.
  */
 import type { Clock, Halt, HaltRecord } from '../../../core/ports/index.ts';
 import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../core/protocol/index.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import type { HaltRegister } from './register.ts';
 
-const READ_REUSE_MS = 1; // a read is reused this long, so a turn of 64 messages reads once
+const READ_REUSE_MS = 1; // a read is reused for this long, so that a batch of messages needs only one
 const READ_INTERVAL_MS = 100;
 
 export interface HaltPortOptions {
@@ -30,7 +33,11 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   /** The result of the last read. Null if it failed, or if the record has changed since. */
   let current: HaltLog | null = null;
 
-  /** Reads the record, renews the lease and notifies the listeners of new orders. */
+  /**
+   * Reads the record, renews the lease and notifies the listeners of new orders. `LeaseKeeper` counts a lease from the start of a
+   * request, so each read is entered as a request and its reply. `heardAgo` backdates it by the age of a followed machine's
+   * lease.
+   */
   const readRecord = (): void => {
     const now = clock.monotonic();
     if (now - readAt < READ_REUSE_MS) return;
@@ -97,7 +104,11 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   };
 }
 
-/** Converts an order to the port's form. A partly confirmed or staged resume ends no halt, and only advances the epoch. */
+/**
+ * Converts an order to the port's form. `names` is the epoch of the halt that an order refers to. Any order other than a halt has
+ * the state `RUNNING`, but only the one that completes a resume has `ends`. If the halt was copied from a cluster, `clusterEpoch`
+ * is its epoch there.
+ */
 function toHaltRecord({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
   const halt = kind === 'halt' ? epoch : names;
   const clusterEpoch = halt === null ? null : log.clusterEpochOf(halt);

@@ -4,6 +4,9 @@
  * before it is reported. Orders are append-only. A row that fails verification counts as a global halt, so write access to the
  * file can stop work but never start it.
  *
+ * A record can follow that of another machine or of a cluster. It then copies their orders, and work may start only while it has
+ * a lease from them: a permission that lasts for `LEASE_LIFE` and is renewed continually.
+ *
  * SQLite is used because Node has no file locking, and because its journal survives a killed writer.
  */
 import { mkdirSync, statSync } from 'node:fs';
@@ -45,8 +48,9 @@ PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${FORMAT};
 `;
 /**
- * Mutable tables, which are added to older records on opening. `present` lists the processes that must acknowledge a halt,
- * `permitted` has the lease from a followed machine, and `judged` has the last order that the alert rules have evaluated.
+ * Mutable tables, which are added to older records on opening. `present` lists the processes that must acknowledge a halt, and
+ * `permitted` has the lease from a followed machine. `judged` has the epoch of the last order that the rules for automatic halts
+ * have checked for suspicious use.
  */
 const STATE_TABLES = `
 CREATE TABLE IF NOT EXISTS present (who TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
@@ -56,7 +60,8 @@ CREATE TABLE IF NOT EXISTS judged (one INTEGER PRIMARY KEY CHECK (one = 1), epoc
 const REBOOT_MS = 60_000; // a lease older than this by the wall clock may predate a reboot, which resets the monotonic clock
 
 /**
- * The halt levels for which a halt command waits for a participant. `stop` is HALTED and KILLED, `ease` is FROZEN and REDUCING.
+ * The halt levels whose acknowledgement a halt command awaits from a participant. `stop` means the levels that abort work (HALTED
+ * and KILLED), and `ease` those that let it finish (FROZEN and REDUCING).
  */
 export type AwaitedHaltLevels = 'stop' | 'ease' | 'all';
 
@@ -72,7 +77,10 @@ export interface HaltParticipant {
   readonly record: string | null;
 }
 
-/** Whether a halt of the scope `halted` may affect a participant in `scopes`. A venue's or an agent's work may run anywhere. */
+/**
+ * Whether a halt of the scope `halted` may affect a participant with these `scopes`. A run, host or mesh scope must be among
+ * them. Work in any other scope, such as `agent/a17`, may run in any process.
+ */
 export function mayBeAffectedByHalt(scopes: readonly string[], halted: string): boolean {
   return !/^(?:run|host|mesh)(?:\/|$)/.test(halted) || scopes.includes(halted);
 }
@@ -170,7 +178,8 @@ export class HaltRegister {
   }
 
   /**
-   * False if the file was removed or replaced, for example by `git clean -fdx`. New halts then go to a file this one cannot see.
+   * False if the file was removed or replaced, for example by `git clean -fdx`. New halts then go to a file that this connection
+   * cannot see.
    */
   get isInPlace(): boolean {
     return statSync(this.#path, { throwIfNoEntry: false })?.ino === this.#inode;
@@ -213,7 +222,7 @@ export class HaltRegister {
     this.#write('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#permitted.at);
   }
 
-  /** The epoch of the last order that the alert rules have evaluated, or 0 if none. Throws `HaltRecordError`. */
+  /** The epoch of the last order that the rules for automatic halts have checked, or 0 if none. Throws `HaltRecordError`. */
   get judged(): number {
     try {
       return Number(this.#database.prepare('SELECT epoch FROM judged').get()?.['epoch'] ?? 0);

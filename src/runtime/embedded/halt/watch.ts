@@ -1,8 +1,10 @@
 /**
- * Watches the halt record (the shared file of halt orders) for a process that runs programs or agents. It polls many times a
- * second, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not stop. It
- * registers itself in the record, so that halt commands wait for that acknowledgement. A record that stays unreadable for the
- * lifetime of a permission lease counts as a halt.
+ * Watches the halt record (`register`, the shared file of halt orders) for a process that runs programs or agents. It polls many
+ * times a second, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not
+ * stop. It registers itself in the record, so that halt commands wait for that acknowledgement.
+ *
+ * The halt state counts as unknown, which stops work like a halt, once it is older than `LEASE_LIFE`. That happens if the record
+ * stays unreadable, or if the record follows another machine that has stopped sending leases (periodic permissions to work).
  */
 import type { HaltInForce, HaltLevel } from '../../../core/protocol/index.ts';
 import { haltId } from '../../../core/protocol/halt-order.ts';
@@ -42,12 +44,13 @@ export interface HaltNotice {
 }
 
 export interface HaltWatchCallbacks {
-  /** Called when a halt takes effect; `over` is called when it ends. Returns the names of the things being stopped, if any. */
+  /** Called when a halt takes effect. Returns the names of the things being stopped, if any. */
   halt(notice: HaltNotice): readonly string[];
   /** Returns those of `names` that are still running. */
   left(names: readonly string[]): readonly string[];
   /** The hosts that this one works with over the network. */
   peers?(): readonly string[];
+  /** Called when a halt is lifted. */
   over?(notice: HaltNotice): void;
   /** Called when the halt state becomes unknown, because the record is unreadable or its lease has expired. */
   blind(why: string): void;
@@ -55,7 +58,7 @@ export interface HaltWatchCallbacks {
   sees?(): void;
 }
 
-const STOPPED_MS_MAX = 1000; // a killed group exits within milliseconds; survivors are reported by name
+const STOPPED_MS_MAX = 1000; // how long an acknowledgement waits for work to stop; what still runs then is reported by name
 
 export interface HaltWatch {
   /** Reads the record immediately. Call it before rejecting work because of a halt that may already have ended. */
@@ -68,6 +71,7 @@ export interface HaltWatch {
 export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCallbacks): HaltWatch {
   const { path, who, scopes = [] } = settings;
   const activeHalts = new Map<number, HaltNotice>();
+  // The halts that are not acknowledged yet, each with the names of what it is stopping.
   let stopping: { readonly epoch: number; readonly names: readonly string[]; readonly since: number }[] = [];
   let register: HaltRegister | null = null;
   let readAt = performance.now();
@@ -113,6 +117,8 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
 
   const hasPendingAck = (): boolean => stopping.length > 0 && register?.isInPlace === true;
 
+  // Reads the record, applies and acknowledges its halts, and reports when the halt state becomes unknown or known again.
+  // `heardAgo` is the age of a followed machine's last lease, or 0.
   const look = (): void => {
     let why = 'no lease was received from the followed machine';
     try {
