@@ -22,14 +22,17 @@ const FILE_BYTES = 44;
 export interface KeysOptions {
   /** The host's directory. If missing, it is created with access for its owner only. */
   readonly directory: string;
-  /** `host:<realm>/<id>` */
+  /** The host's address, in the form `host:<realm>/<id>`. */
   readonly host: string;
-  /** The public keys of the realm. The caller keeps it up to date from the membership log. */
+  /** The public keys of the realm's members. The caller keeps it up to date from the membership log. */
   readonly ring: KeyRing;
   readonly crypto: Crypto;
 }
 
-/** Throws `KeysError` if the seed is readable by others, is corrupt, or cannot be read or written. */
+/**
+ * Returns the keys with which a host signs, rotates its signing key and verifies the signatures of others. Throws `KeysError` if
+ * the seed file is readable by other users, is corrupt, or cannot be read or written.
+ */
 export function openKeys({ directory, host, ring, crypto }: KeysOptions): Keys {
   const seed = openSeed(join(directory, 'identity.seed'), host, crypto);
   const keys = new HostKeys(host, seed, ring, crypto);
@@ -96,7 +99,10 @@ function readSeed(path: string): Uint8Array | null {
   }
 }
 
-/** Creates the seed file atomically. If two hosts race, both use the seed that was linked first. */
+/**
+ * Creates the seed file atomically, by writing a temporary file and hard-linking it into place. If two hosts race, both use the
+ * seed that was linked first.
+ */
 function generateSeed(path: string, primitives: Crypto): Uint8Array {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const bytes = new Uint8Array(FILE_BYTES);

@@ -1,6 +1,7 @@
 /**
- * Pure functions on the OAuth login files of agent CLIs: a JSON object with one entry per account. A refresh token can be used
- * only once, so a login survives only if the newest token is kept.
+ * Parses and merges the OAuth login files of agent CLIs, without any I/O. Such a file is a JSON object with one entry per
+ * account. A sandboxed agent works on a copy of the user's file, and either side may refresh a login. A refresh token can be
+ * redeemed only once, so the login survives only if the newest token is kept.
  */
 type Entries = Readonly<Record<string, unknown>>;
 
@@ -11,7 +12,7 @@ const RENEWED = /^(?:access|refresh|id)(?:_?token)?$|^token$|^expir/i;
 const DEPTH_MAX = 4;
 /** Agent CLIs refresh an access token this long before it expires. */
 const EARLY_MS = 5 * 60_000;
-/** Codex also refreshes a login of this age. */
+/** The Codex CLI also refreshes a login whose `last_refresh` is this long ago. */
 const AGE_MS_MAX = 8 * 24 * 3_600_000;
 
 /** Returns null unless the text is a complete JSON object. */
@@ -40,9 +41,11 @@ export function dueTokens(entries: Entries, now: number): string[] {
 
 /** Reconciles the user's login file with an agent's copy of it, entry by entry, for as long as the agent runs. */
 export class LoginMerge {
+  /** The content that both files had after the last completed merge. */
   #agreed: Entries = {};
-  /** Tokens that either side has replaced. `#redeemed` is the subset that the agent used up. */
+  /** Refresh tokens that either side has replaced with newer ones. */
   readonly #replaced = new Set<string>();
+  /** The replaced tokens that the agent, rather than the user, redeemed. */
   readonly #redeemed = new Set<string>();
 
   /**
@@ -55,7 +58,7 @@ export class LoginMerge {
     return Object.fromEntries(chosen.filter(([, value]) => value !== undefined));
   }
 
-  /** Call once both files contain `merged`. `user` is the previous content of the user's file. */
+  /** Records a completed merge. Call it once both files contain `merged`. `user` is the previous content of the user's file. */
   agree(merged: Entries, user: Entries): void {
     const [kept, userTokens] = [refreshTokens(merged), refreshTokens(user)];
     for (const token of refreshTokens(this.#agreed).filter((each) => !kept.includes(each))) {
@@ -65,6 +68,14 @@ export class LoginMerge {
     this.#agreed = merged;
   }
 
+  /**
+   * Chooses the user's or the agent's version of one entry. The first rule that applies decides:
+   *
+   * 1. The user's token was already redeemed by the agent: use the agent's entry, or the last agreed one if it has no token.
+   * 2. The agent changed nothing, restored an old token or removed the login: use the user's entry.
+   * 3. Only the agent changed the entry, or only the agent has a new token: use the agent's entry.
+   * 4. Otherwise use the user's entry.
+   */
   #choose(name: string, user: unknown, agent: unknown): unknown {
     const agreed = this.#agreed[name];
     const entryTokens = (value: unknown): string[] => refreshTokens({ [name]: value });
@@ -78,7 +89,10 @@ export class LoginMerge {
   }
 }
 
-/** Returns `user` with the agent's tokens and expiry for each account whose refresh token is not in `known`. Adds no fields. */
+/**
+ * Returns a copy of the user's file content in which renewed tokens and expiry times are taken from the agent's file content. An
+ * account counts as renewed if the agent has a refresh token for it that is not in `known`. No fields are added.
+ */
 export function withRenewedTokens(user: unknown, agent: unknown, known: ReadonlySet<string>, depth: number = DEPTH_MAX): unknown {
   if (depth === 0 || typeof user !== 'object' || user === null || typeof agent !== 'object' || agent === null) return user;
   const isRenewed = refreshTokens(user, 1).length > 0 && refreshTokens(agent, 1).some((token) => !known.has(token));
@@ -100,6 +114,7 @@ export function refreshTokens(value: unknown, depth: number = DEPTH_MAX): string
   );
 }
 
+/** Lists the name and value of every field, down to `depth` levels of nesting. */
 function fields(value: unknown, depth: number): [string, unknown][] {
   if (depth === 0 || typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap((field) => [field, ...fields(field[1], depth - 1)]);

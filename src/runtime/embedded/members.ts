@@ -1,7 +1,10 @@
 /**
- * The membership of a realm (a group of hosts). Signed membership records form a log in the shared coordination store
- * (`Register`), and every host applies them in the same order to build the same key ring. The operator's key admits hosts, so
- * anyone who can read its seed can join. A revocation takes effect on each host as soon as it reads the record.
+ * Tracks which hosts and agents are members of a realm. Signed records that admit or revoke keys form a log in the shared
+ * coordination store (`Register`). Every host applies them in the same order, and so builds the same key ring: the members'
+ * public keys and when each is valid.
+ *
+ * The operator's key signs admissions, so anyone who can read that private key can join. A revocation takes effect on each host
+ * as soon as the host reads the record.
  */
 import { fromBase64, fromHex, base64, hex, type Millis, sha256 } from '../../core/kernel/index.ts';
 import type { Register } from '../../core/ports/index.ts';
@@ -42,11 +45,16 @@ interface Entry {
 export class Members {
   readonly ring: KeyRing;
   readonly #options: MembersOptions;
-  /** The result of applying each record that this host is appending, by key. Null means that it was accepted. */
+  /**
+   * The result of applying each record that this host is appending, by its key in the coordination store. Null means that the
+   * record was accepted.
+   */
   readonly #appendResults = new Map<string, Refusal | null>();
   readonly #unwatch: () => void;
+  /** The operator's key and every accepted record so far, each in the form in which a ledger entry stores it. */
   readonly #facts: KeyFact[];
   #onFact: (fact: KeyFact) => void = () => {};
+  /** The latest timestamp of any applied entry. Records are applied at this time, so it never goes backwards. */
   #at: Millis = 0;
 
   constructor(options: MembersOptions) {
@@ -71,7 +79,7 @@ export class Members {
   /** Admits a host or an agent with its current signing key, unless that key is already active. */
   async admit(member: string, key: Signer): Promise<void> {
     const now = this.#options.now();
-    // A key is pending if it was admitted while the clock was ahead.
+    // A key is `pending` if its validity starts in the future, which happens if it was admitted while the clock was ahead.
     if (this.ring.isActive(key.id, now) || this.ring.keyAt(key.id, now)?.state === 'pending') return;
     const refused = await this.append(
       admitMember({ member, from: now, until: now + KEY_LIFE_MAX, key }, this.#options.operator.key),

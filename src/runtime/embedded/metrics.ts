@@ -13,10 +13,11 @@ export interface MetricSample {
 }
 
 const QUANTILES = [50, 95, 99] as const;
-const NAMES_MAX = 2_048; // covers the built-in names for each contract of a fleet; further counters share one name
+const NAMES_MAX = 2_048; // limits distinct names; enough for a fleet's built-in metrics, and further counters share one name
 
 export class Metrics implements Telemetry {
   readonly #sums = new Map<string, number>();
+  /** The latencies of the current interval, by metric name. `#previousTimes` has those of the last completed interval. */
   #times = new Map<string, QuantileSketch>();
   #previousTimes = new Map<string, QuantileSketch>();
   readonly #gauges: (() => Iterable<readonly [name: string, value: number]>)[] = [];
@@ -36,6 +37,7 @@ export class Metrics implements Telemetry {
     sketch.add(Math.max(0, Math.round(value)));
   }
 
+  /** Registers a function that returns the current values of some gauges. */
   gauges(read: () => Iterable<readonly [name: string, value: number]>): void {
     this.#gauges.push(read);
   }

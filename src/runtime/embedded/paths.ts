@@ -18,7 +18,8 @@ export function entryAt(path: string): Stats | null {
 
 /** Resolves symbolic links. Returns null if the path does not exist. */
 export function realPath(path: string): string | null {
-  if (entryAt(path) === null) return null; // most paths are missing, and an exception costs ten times as much
+  // Checked first, because most paths are missing and an exception costs ten times as much as the check.
+  if (entryAt(path) === null) return null;
   try {
     return realpathSync.native(path);
   } catch {
@@ -35,7 +36,9 @@ export function namesIn(directory: string): string[] {
   }
 }
 
-/** Removes a tree that no program uses any more, including directories without permissions. */
+/**
+ * Removes a directory tree that no program uses any more, even if a program has removed the permissions of its subdirectories.
+ */
 export function removeAll(path: string): void {
   try {
     rmSync(path, { recursive: true, force: true });

@@ -1,6 +1,7 @@
 /**
- * Opens a person's Ed25519 key in PEM, as written by openssl. A passphrase is requested on every use and never cached. Like ssh,
- * it is read from the terminal device, so neither another program of the same user nor an unattended terminal can use the key.
+ * Opens a person's Ed25519 private key from a PEM file, as written by openssl. If the key has a passphrase, that is requested on
+ * every use and never cached. As in ssh, the passphrase is read from the terminal device. So the key cannot be used by another
+ * program of the same user, or by someone at an unattended terminal.
  */
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, type KeyObject } from 'node:crypto';
@@ -21,7 +22,7 @@ export function isPem(path: string): boolean {
   }
 }
 
-/** Throws `KeysError`. */
+/** Reads and decrypts the key. Throws `KeysError` if it is unreadable, invalid, or unencrypted and accessible to other users. */
 export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal): KeyObject {
   const damagedKeyError = (what: string, cause?: unknown): KeysError => new KeysError('damaged', `${path} ${what}`, cause);
   let pem: string;
@@ -49,7 +50,9 @@ export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal
   return key;
 }
 
-/** A shell reads the line, so that its trap restores the terminal's echo after an interrupt. */
+/**
+ * A shell script that reads one line without echoing it. A shell is used because its trap restores the echo after an interrupt.
+ */
 const READ_HIDDEN = `trap 'stty echo; exit 1' INT TERM; stty -echo; IFS= read -r line; stty echo; printf %s "$line"`;
 
 function askOnTerminal(file: string): string | null {

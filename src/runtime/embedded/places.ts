@@ -28,7 +28,10 @@ export interface Places {
   workspaces(run: string): string;
   /** Cached check results by tree hash, shared by all runs of this repository. */
   readonly verdicts: string;
-  /** Links to installed dependencies, shared by all runs of this repository. On the same file system as the clones. */
+  /**
+   * Prepared dependencies (such as installed packages) and build caches, which the clones of all runs of this repository reuse.
+   * On the same file system as the clones.
+   */
   readonly prepared: string;
   /** Large checkouts that are being deleted in the background. On the same file system as the clones. */
   readonly trash: string;
@@ -42,8 +45,9 @@ export function cacheHome(env: Readonly<Record<string, string | undefined>> = pr
 }
 
 /**
- * Returns the directory for clones, avoiding hidden directories if possible. Web servers, globs and linters skip paths below one,
- * so a check that passes in the user's tree could fail in a clone. `SKEIN_CACHE` is always used as given.
+ * Returns the directory for clones, avoiding hidden directories such as `~/.cache` if possible. Web servers, globs and linters
+ * skip paths inside a hidden directory, so a check that passes in the user's tree could fail in a clone there. `SKEIN_CACHE` is
+ * always used as given.
  */
 export function cloneHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
   const cache = cacheHome(env);
@@ -74,7 +78,9 @@ export function witnessPath(home: string): string {
   return join(home, 'witness', 'seen.db');
 }
 
-/** Returns the paths for a repository. The third argument overrides the state directory, for one that is not yet in place. */
+/**
+ * Returns the paths for a repository. `home` overrides the state directory, for use while it is not yet at its final location.
+ */
 export function repositoryPlaces(
   repository: string,
   env: Readonly<Record<string, string | undefined>> = process.env,

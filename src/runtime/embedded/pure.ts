@@ -27,7 +27,7 @@ export class PureThread {
   #worker: Worker | null = null;
   #next = 0;
 
-  /** The thread starts on the first call to `run` or `start`. */
+  /** `functions` is the URL of the module that exports the functions. The thread starts on the first call to `run` or `start`. */
   constructor(functions: URL) {
     this.#functions = functions;
   }

@@ -17,7 +17,7 @@ import {
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each becomes a condition in one SQL statement
 const WORDS_MAX = 64; // in the search text
-const PLACES_MAX = 1000; // `places` or `marks` in one query
+const PLACES_MAX = 1000; // values in a query's deprecated `places` or `marks` option
 const BUFFERED_MAX = 20_000; // buffered changes: about 20 MB of small records, or half a second of indexing
 const RANKED_MAX = 2000; // records ranked by relevance per query, which takes about 2 ms
 
@@ -41,6 +41,7 @@ export class SqliteQuery implements Query {
   readonly #insertWords: StatementSync;
   readonly #removeWords: StatementSync;
   #buffered = new Map<string, RecordWrite>();
+  /** True if the buffered writes are the complete state, so that indexed records missing from them must be removed. */
   #replaced = false;
   #closed = false;
 
@@ -102,6 +103,7 @@ export class SqliteQuery implements Query {
     const values: SQLInputValue[] = [room, table];
     for (const filter of filters) conditions.push(filterToSql(filter, values));
     const words = toSearchTerms(text);
+    // These options are deprecated. Every record now has the place '' and no marks, so asking for anything else matches nothing.
     if (places?.includes('') === false || marks !== undefined) return { records: [], cursor: null };
     if (order === 'best') return { records: this.#findBestMatches(words, conditions, values, limit), cursor: null };
     if (cursor !== undefined) {
@@ -120,8 +122,8 @@ export class SqliteQuery implements Query {
   }
 
   /**
-   * Returns the most relevant records. Ranking costs 1 to 2 us per record, so only matches of rare words are ranked. Matches of
-   * common words follow, newest first.
+   * Returns the most relevant records. Ranking costs 1 to 2 us per record, so only the matches of the rarest words are ranked, up
+   * to `RANKED_MAX` records in total. If those do not fill the page, matches of the other words follow, newest first.
    */
   #findBestMatches(
     words: readonly string[],
@@ -163,6 +165,7 @@ export class SqliteQuery implements Query {
       .map(toQueryRecord);
   }
 
+  /** Moves the buffered writes into the SQLite tables. */
   #index(): void {
     if (!this.#replaced && this.#buffered.size === 0) return;
     const database = this.#database;
@@ -213,6 +216,7 @@ function toSearchTerms(text: string): readonly string[] {
   return [...words];
 }
 
+/** Returns the SQL condition for a filter, and appends its parameters to `values`. `field` is a path such as `items/0/name`. */
 function filterToSql({ field, is, value }: QueryFilter, values: SQLInputValue[]): string {
   const path = `$${field
     .split('/')

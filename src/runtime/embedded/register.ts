@@ -15,7 +15,7 @@ import { sqliteErrorCode, enableDurableWal, SQLITE_BUSY } from './transaction.ts
 
 const APPLICATION_ID = 0x536b5267; // "SkRg" in ASCII
 const KEYS_MAX = 262_144; // eight per agent in a mesh of 30,000
-const PENDING_MAX = 4096; // one turn's operations for a whole mesh; further calls fail as `unavailable`
+const PENDING_MAX = 4096; // enough for a whole mesh in one event loop turn; further calls fail as `unavailable`
 const BATCH_MAX = 256; // swaps per transaction, which takes about 3 ms
 const LOCK_WAIT_MS = 5000; // far longer than another process takes to sync
 const LOCK_RETRY_MS = 1;
@@ -29,6 +29,7 @@ export interface SqliteRegisterOptions {
   readonly realm: string;
 }
 
+/** A read or swap that is waiting for the next transaction. */
 interface Pending {
   readonly isSwap: boolean;
   /** Runs inside the transaction. Returns the callback to invoke after the commit. */
@@ -39,6 +40,7 @@ interface Pending {
 interface Watcher {
   readonly prefix: string;
   readonly onChange: (change: RegisterChange) => void;
+  /** The revision of the last change that this watcher has processed, or 0 before the first. */
   seen: number;
 }
 
@@ -57,7 +59,9 @@ export class SqliteRegister implements Register {
   #scheduled = false;
   #busySince: number | null = null;
   #failures = 0;
+  /** Counts attempts to create a key, so that `#hasCapacity` knows when to count the rows. */
   #created = 0;
+  /** True if reading a watcher's changes failed, so that the next poll must notify all watchers. */
   #hasMissed = false;
   #closed = false;
 
@@ -78,6 +82,7 @@ export class SqliteRegister implements Register {
       );
       this.#changedKeys = prepare('SELECT realm, key, revision FROM entry WHERE revision > ? ORDER BY revision');
       const file = `register ${statSync(path).ino} ${path}`;
+      // All instances that have this file open share one polling timer.
       this.#stopPolling = joinInterval<SqliteRegister>(file, POLL_MS, this, (registers) => this.#poller(registers));
     } catch (cause) {
       throw registerError(path, cause);
@@ -129,7 +134,10 @@ export class SqliteRegister implements Register {
     };
   }
 
-  /** Notifies watchers of changes now, instead of at the next poll. Use it when another process has just mentioned its change. */
+  /**
+   * Notifies watchers of changes now, instead of at the next poll. Use it when another process has just reported that it made a
+   * change.
+   */
   refresh(): void {
     for (const watcher of this.#watchers) this.#notifyWatcher(watcher);
   }
@@ -156,6 +164,7 @@ export class SqliteRegister implements Register {
     setImmediate(() => this.#runBatch());
   }
 
+  /** Runs the oldest pending operations in one transaction, and calls back after its commit. If it fails, they all fail. */
   #runBatch(): void {
     if (this.#closed) return;
     const batch = this.#pending.slice(0, BATCH_MAX);
@@ -208,14 +217,16 @@ export class SqliteRegister implements Register {
   }
 
   /**
-   * Whether another key fits. Counting scans the table, so it runs once per 256 new keys, by which each process may overshoot.
+   * Whether there is room for another key. Counting scans the table, so it is done only once per 256 new keys. Each process may
+   * therefore exceed the limit by up to that many keys.
    */
   #hasCapacity(): boolean {
     this.#created += 1;
     if (this.#created % 256 !== 1) return true;
     const count = this.#database.prepare('SELECT count(*) AS keys FROM entry');
     if (Number(count.get()!['keys']) < KEYS_MAX) return true;
-    // Keep the newest row, which carries the revision counter. Watchers saw the older tombstones long ago.
+    // Make room by deleting tombstones, which watchers saw long ago. Keep the newest row, because the next revision is derived
+    // from it.
     this.#database.exec('DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)');
     const hasCapacity = Number(count.get()!['keys']) < KEYS_MAX;
     if (!hasCapacity) this.#created = 0;
@@ -245,6 +256,7 @@ export class SqliteRegister implements Register {
     };
   }
 
+  /** Reports the changes that a watcher has not seen. Its first notification lists the existing keys, and so omits tombstones. */
   #notifyWatcher(watcher: Watcher): void {
     if (this.#closed || !this.#watchers.has(watcher)) return;
     const { prefix } = watcher;

@@ -1,6 +1,6 @@
 /**
- * Shares one timer among all periodic tasks with the same period, so that many idle hosts wake the process no more often than
- * one.
+ * Shares one timer among all periodic tasks with the same period, so that many idle hosts wake the process no more often than a
+ * single host would.
  */
 
 interface Group {
@@ -19,7 +19,11 @@ export function sharedInterval(ms: number, run: () => void): () => void {
   return joinInterval(`every ${ms}`, ms, member, (members) => () => members.forEach((each) => each()));
 }
 
-/** Joins the group named `key`, which has one timer while it has members. `makeTick` is called once, for the first member. */
+/**
+ * Adds `member` to the group named `key`, which has one timer for as long as it has members. `makeTick` is called once, when the
+ * group is created. It receives the live set of members and returns the timer's callback. Returns a function that leaves the
+ * group.
+ */
 export function joinInterval<M>(
   key: string,
   ms: number,

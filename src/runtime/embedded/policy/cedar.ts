@@ -8,7 +8,7 @@ import type * as Cedar from '@cedar-policy/cedar-wasm/nodejs';
 import { markLongs, unmarkLongs } from './exact-longs.ts';
 
 export interface CedarProblem {
-  /** Id of a policy, or `*`. */
+  /** The id of the policy with the problem, or `*` if it is not tied to one policy. */
   readonly policy: string;
   readonly message: string;
   readonly help: string | null;
@@ -27,7 +27,7 @@ export type ParsedPolicies =
   | { readonly ok: true; readonly policies: readonly CedarPolicy[] }
   | { readonly ok: false; readonly problems: readonly CedarProblem[] };
 
-/** A request in Cedar's JSON form. Longs must be within ±2^53. */
+/** An authorization request in Cedar's JSON form. Integers (Cedar's `Long`) must be within ±2^53. */
 export interface CedarRequest {
   readonly principal: { readonly type: string; readonly id: string };
   readonly action: { readonly type: string; readonly id: string };
@@ -58,13 +58,15 @@ export interface CedarEngine {
   /** Validates entities against a schema in JSON form. Returns an empty array if they are valid. */
   checkEntities(entities: unknown, schema: unknown): readonly CedarProblem[];
   /**
-   * Preparses a policy set and returns a function that decides a request in about 100 us. With a schema in JSON form, the engine
-   * reads entities and context by their declared types and takes the actions from the schema.
+   * Returns a function that decides requests with Cedar's own evaluator, as a reference for tests. The policies are parsed once,
+   * and a decision takes about 100 us. If `schema` (in JSON form) is given, the engine reads entities and context by their
+   * declared types, and takes the actions from the schema.
    */
   reference(policies: readonly CedarPolicy[], schema?: unknown): (request: CedarRequest) => CedarAnswer;
 }
 
 let engine: CedarEngine | null = null;
+/** Counts the policy sets that were preparsed, to give each a unique id in the engine. */
 let prepared = 0;
 
 export function cedarEngine(): CedarEngine {
@@ -113,10 +115,12 @@ function create(cedar: typeof Cedar): CedarEngine {
 }
 
 function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
-  // The engine loses a field of this name when it builds JavaScript objects, which would change the policy's meaning.
+  // The engine loses a field named `__proto__` when it builds JavaScript objects, which would change the policy's meaning.
   if (text.includes('__proto__')) return failed('*', '__proto__ cannot be named in a policy');
   const parsed = cedar.checkParsePolicySet({ staticPolicies: text });
   if (parsed.type === 'failure') return { ok: false, problems: toProblems(parsed.errors, text) };
+  // JavaScript would round integers beyond 2^53. So the JSON form is built from a copy of the text in which `markLongs` has
+  // replaced them with placeholders, and `unmarkLongs` puts their digits back. Each policy keeps its original text.
   const marked = markLongs(text);
   const [texts, exact] = [splitPolicies(cedar, text), splitPolicies(cedar, marked.text)];
   if (typeof texts === 'string' || typeof exact === 'string')
@@ -137,6 +141,7 @@ function splitPolicies(cedar: typeof Cedar, text: string): readonly string[] | s
   const parts = cedar.policySetTextToParts(text);
   if (parts.type === 'failure') return parts.errors.map((each) => each.message).join('; ');
   if (parts.policy_templates.length > 0) return 'templates are not supported: write one policy for each link';
+  // Where to continue searching for each policy text, so that identical policies get different positions.
   const after = new Map<string, number>();
   const positions = parts.policies.map((part) => {
     const at = text.indexOf(part, after.get(part) ?? 0);

@@ -1,7 +1,15 @@
 /**
- * Reads and stores policy files without interpreting them. Authors keep the sources in one folder: `*.cedar`,
- * `schema.cedarschema`, guardrail packs (`*.toml`), `entities.json`, `reviewers.json`, `tests/*.json` and `contracts/*.json`.
- * Skein keeps each policy set under its hash in `.skein/policy`, together with a log of recent decisions.
+ * Reads and stores policy files without interpreting them.
+ *
+ * Authors keep the sources in one folder: `*.cedar`, `schema.cedarschema`, guardrail packs (`*.toml`, risk limits that become
+ * policy rules), `entities.json`, `reviewers.json`, `tests/*.json` and `contracts/*.json`.
+ *
+ * Skein keeps the following in `.skein/policy`:
+ *
+ * - sets: each version of the policies, stored under its hash
+ * - proposals: the reviewers' signatures so far for a set that does not yet have enough to be activated
+ * - capabilities: signed grants of permission, which can be passed on in narrower form
+ * - `decisions.jsonl`: a log of the policy gate's recent decisions
  */
 import { createPublicKey, sign, verify } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -17,15 +25,15 @@ import { lockFile } from '../file-lock.ts';
 const FORMAT = 1;
 const FILE_BYTES_MAX = 4 << 20; // a larger policy file is a mistake or an attack
 const FILES_MAX = 1_000;
-const CAPABILITIES_MAX = 10_000; // each is verified when a policy gate opens, at about 50 us per chain link
+const CAPABILITIES_MAX = 10_000; // each is verified when a policy gate opens, at about 50 us per delegation in its chain
 const DECISION_CHARS_MAX = 65_536; // a typical message needs about 500, and a task's text may need thousands
 const DECISIONS_BYTES_MAX = 16 << 20; // about 20,000 decisions; beyond it, the older half is dropped
 
-/** Temporary files left by an interrupted rewrite, in this release or an earlier one. */
+/** Matches temporary files left by an interrupted rewrite of the decision log, in this release or an earlier one. */
 const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
 const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
-const ROUTINE_PER_BATCH_MAX = 16; // routine decisions per 20 ms batch, so under load the log spans 30 s rather than 2 s
+const ROUTINE_PER_BATCH_MAX = 16; // routine decisions kept per batch, so that under load the log covers 30 s rather than 2 s
 /** Decisions not yet written, by log path. Module-level, because hosts in one process may share a state directory. */
 const unwrittenDecisions = new Map<string, string[]>();
 
@@ -132,6 +140,7 @@ export class NewerPolicyFormatError extends SkeinError {
   }
 }
 
+/** The subfolders whose files can be copied to another state directory (see `shared` and `putShared`). */
 const SHARED = ['sets', 'proposals', 'capabilities'];
 const isShared = (name: string): boolean => SHARED.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
 
@@ -144,22 +153,22 @@ function readVersioned(text: string, path: string): unknown {
 }
 
 /**
- * The `policy` folder of a state directory. Sets and proposals are opaque JSON. The policy ledger records which set is active.
+ * The `policy` folder of a state directory. Sets and proposals are opaque JSON here. Which set is active is recorded elsewhere,
+ * in the policy ledger.
  */
 export class PolicyFiles {
   readonly home: string;
   readonly #folder: string;
   readonly #recordsDecisions: boolean;
 
-  /**
-   * Takes the state directory. The second argument is false if decision inputs are secret, and decisions are then not recorded.
-   */
+  /** `home` is the state directory. Pass false for `recordsDecisions` if the inputs of decisions are secret. */
   constructor(home: string, recordsDecisions = true) {
     this.home = home;
     this.#recordsDecisions = recordsDecisions;
     this.#folder = join(home, 'policy');
   }
 
+  /** Returns the policy set with this hash, or null if it is not stored. */
   set(hash: string): unknown {
     const path = join(this.#folder, 'sets', `${hash}.json`);
     return /^[0-9a-f]{64}$/.test(hash) && existsSync(path) ? readVersioned(readFileSync(path, 'utf8'), path) : null;
@@ -207,13 +216,13 @@ export class PolicyFiles {
     this.#write(join('capabilities', `${id}.json`), versioned(capability));
   }
 
-  /** The sets, proposals and capabilities as they are stored, by names such as `sets/<hash>.json`. */
+  /** Returns the text of every stored set, proposal and capability, by names such as `sets/<hash>.json`. */
   shared(): Map<string, string> {
     const names = SHARED.flatMap((kind) => (list(join(this.#folder, kind)) ?? []).map((file) => `${kind}/${file}`));
     return new Map(names.filter(isShared).map((name) => [name, readFileSync(join(this.#folder, name), 'utf8')]));
   }
 
-  /** Stores a file that `shared` returned in another state directory. */
+  /** Stores one of the files that `shared` returned for a different state directory. */
   putShared(name: string, text: string): void {
     if (!isShared(name)) throw new SkeinError('invalid-data', `"${name}" is not the name of a stored policy file`);
     this.#write(name, text);
@@ -240,10 +249,13 @@ export class PolicyFiles {
   }
 
   /**
-   * Records a decision so that it can be replayed against other policies. An oversized one is skipped, since a truncated one
-   * could not be replayed. Writes are batched for 20 ms: waiting for each would slow an effect by half, and the ledger has
-   * whatever a crash loses. The second argument marks a routine decision. Those are sampled, so that a flood cannot displace the
-   * rest.
+   * Records a decision so that it can be replayed against other policies. An oversized decision is skipped, since a truncated one
+   * could not be replayed.
+   *
+   * Writes are batched for 20 ms, because waiting for each write would slow an effect by half. If a crash loses a batch, the
+   * ledger still has those decisions.
+   *
+   * Decisions marked `isRoutine` are only sampled, so that a flood of them cannot push the other decisions out of the log.
    */
   recordDecision(decision: unknown, isRoutine = false): void {
     const lines = unwrittenDecisions.get(this.#decisionsPath);
@@ -262,7 +274,9 @@ export class PolicyFiles {
     }, DECISIONS_WAIT_MS);
   }
 
-  /** Removes the recorded decisions about a run's work, whose inputs contain its tasks and replies. */
+  /**
+   * Removes the recorded decisions about a run's work (actions named `work.*`), because they contain the run's tasks and replies.
+   */
   forgetDecisions(run: string): void {
     const own = `"run":${JSON.stringify(run)}`; // cannot match inside a JSON string, where quotes are escaped
     this.removeDecisions((line) => line.includes('"name":"work.') && line.includes(own));
@@ -291,7 +305,10 @@ export class PolicyFiles {
     appendFileSync(path, `${added.join('\n')}\n`, { mode: 0o600 });
   }
 
-  /** Rewrites the log under a lock. Otherwise a process that read it before an erasure could write the erased lines back. */
+  /**
+   * Rewrites the log without the lines that `isRemoved` selects. `shareBefore` is the fraction of the file that precedes the
+   * line. The lock is needed because a process that read the log before an erasure could otherwise write the erased lines back.
+   */
   #rewriteDecisions(isRemoved: (line: string, shareBefore: number) => boolean): void {
     if (!existsSync(this.#folder)) return;
     const path = this.#decisionsPath;
@@ -380,7 +397,10 @@ export function verifyReview(publicKey: Uint8Array, bytes: Uint8Array, signature
   }
 }
 
-/** Decisions that name no host, or only a memory's host, expire with any host, because they have no retention of their own. */
+/**
+ * Whether a logged decision is older than `before` and, if `host` is given, belongs to that host. A decision that names no host,
+ * or only the host of a memory, has no retention setting of its own, so it counts as belonging to every host.
+ */
 function isExpired(line: string, before: number, host: string | undefined): boolean {
   try {
     const {

@@ -19,9 +19,11 @@ const SETTING_NAME =
 /** Dummy keys for local services that ignore them, and common values of switches. */
 const PLACEHOLDER =
   /^(?:password|secret|postgres|changeme|example|testing|default|ollama|lm-?studio|unused|not[-_]?needed|placeholder|enabled|disabled|required|optional|\d{1,7})$/i;
+/** Matches tokens by the well-known prefixes of providers such as GitHub and AWS, and JWTs. */
 export const KNOWN_TOKEN: RegExp =
   /^(?:sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|npm_|hf_|AKIA|ASIA|AIza|eyJ)[\w.+/=-]{12,}$/;
 
+/** Returns the secrets in the named variables of `env`. */
 export function secretsIn(names: Iterable<string>, env: Readonly<Record<string, string | undefined>>): Secret[] {
   return [...new Set(names)].flatMap((name) => {
     const values = new Set(secretParts(name, env[name]?.trim() ?? ''));
@@ -39,6 +41,10 @@ function secretParts(name: string, value: string): string[] {
   return [value, ...parts, ...(/^[[{]/.test(value) ? [] : pieces)];
 }
 
+/**
+ * Whether the whole value is a secret. A known token format decides first, then the name, and last whether the value looks
+ * random.
+ */
 function isSecret(name: string, value: string): boolean {
   if (KNOWN_TOKEN.test(value) || value.includes('PRIVATE KEY-----')) return true;
   if (value.startsWith('/') && existsSync(value)) return false;
@@ -61,6 +67,7 @@ function isRandom(value: string): boolean {
 /** Finds secrets inside a URL, a connection string, a list of headers or JSON. */
 function embeddedSecrets(value: string): string[] {
   const found: string[] = [];
+  // Credentials in the form `user:password@`. A random-looking user without a real password is itself a token.
   for (const [, user = '', password] of value.matchAll(/(?::\/\/|^)([^\s:/@]*)(?::(?!\/\/)([^\s/]*))?@/g)) {
     if (isRandom(user) && (password === undefined || password.length < LENGTH_MIN || password === 'x-oauth-basic'))
       found.push(user);
@@ -68,6 +75,7 @@ function embeddedSecrets(value: string): string[] {
     else if (password.length >= LENGTH_MIN) found.push(password, decoded(password));
     else if (password !== user) found.push(`${user}:${password}@`); // the password alone is too short to mask everywhere
   }
+  // Pairs in the form `key=value` or `key: value` whose key names a secret.
   for (const [, key, quoted, bare] of value.matchAll(
     /([\w-]{1,64})"?\s*[=:]\s*(?:"((?:[^"\\]|\\.)*)"|(?:(?:Bearer|Basic|Token) )?((?!\/\/)[^\s&;,"?]+))/g,
   )) {

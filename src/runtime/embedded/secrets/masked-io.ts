@@ -4,7 +4,10 @@ import type { Blobs } from '../blobs.ts';
 import type { Exec, ExecResult } from '../exec.ts';
 import type { Masker } from './masker.ts';
 
-/** Fields that are not masked, because later activities use them as identifiers. They contain user-chosen names or hashes. */
+/**
+ * Fields of activity results that are not masked, because later activities use their values as identifiers. They contain hashes
+ * or user-chosen names, such as the names of checks that are flaky (`unstable`) or cannot judge a change (`unusable`).
+ */
 const IDENTIFIERS: ReadonlySet<string> = new Set([
   'check',
   'unstable',
@@ -16,6 +19,7 @@ const IDENTIFIERS: ReadonlySet<string> = new Set([
   'sha256',
 ]);
 
+/** Wraps an activity so that its programs' output, its blobs and its errors are masked. Use `maskedValue` for its result. */
 export function masked<P, R>(activity: ActivityFunction<P, R>, masker: Masker): ActivityFunction<P, R> {
   return async (payload, io) => {
     try {
@@ -32,7 +36,10 @@ export function masked<P, R>(activity: ActivityFunction<P, R>, masker: Masker): 
   };
 }
 
-/** Returns a copy of JSON data with its strings masked. Keys are kept, because check results are compared by test name. */
+/**
+ * Returns a copy of JSON data with its string values masked. Object keys are not masked, because check results are compared by
+ * test name. `key` is the name of the field that contains `value`.
+ */
 export function maskedValue<T>(value: T, masker: Masker, key = ''): T {
   if (typeof value === 'string') return IDENTIFIERS.has(key) ? value : (masker.text(value) as T);
   if (Array.isArray(value)) return value.map((one: unknown) => maskedValue(one, masker, key)) as T;
@@ -40,7 +47,10 @@ export function maskedValue<T>(value: T, masker: Masker, key = ''): T {
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, maskedValue(one, masker, name)])) as T;
 }
 
-/** Masks the output of programs. Skein's own git commands are exempt, because their output is data, such as a file's content. */
+/**
+ * Masks the output of programs. Skein's own git commands (`plumbing`) are exempt, because their output is data, such as a file's
+ * content.
+ */
 export function maskedExec(exec: Exec, masker: Masker): Exec {
   return async (argv, options) => {
     if (options.plumbing === true) return exec(argv, options);
@@ -59,7 +69,10 @@ export function maskedExec(exec: Exec, masker: Masker): Exec {
   };
 }
 
-/** Also masks partial secrets where the output was cut: in the middle if it was truncated, and at the end if it was killed. */
+/**
+ * Masks collected output, including parts of secrets where the output was cut. Output longer than `keepBytes` has lost its
+ * middle, so the two halves are masked separately. The output of a killed program may also be cut at its end.
+ */
 function maskedOutput(bytes: Buffer, { truncated, ended }: ExecResult, keepBytes: number, masker: Masker): Buffer {
   const atEnd = ended !== 'exit';
   if (!truncated || bytes.length < keepBytes) return masker.part(bytes, { atStart: false, atEnd });

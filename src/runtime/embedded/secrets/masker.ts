@@ -1,7 +1,10 @@
 /** Finds and replaces secrets in text and bytes, both verbatim and in common encodings (JSON, URL, base64 and UTF-16). */
 import type { Secret } from './classify.ts';
 
-/** Shorter than any secret, so that masked text stays within the bounds of its field. Valid inside a JSON string. */
+/**
+ * The replacement for a secret. It is shorter than any secret, so masking never makes a field exceed its length limit. It is
+ * valid inside a JSON string.
+ */
 export const MASK = '***';
 /** The shortest base64 form that is masked. A shorter one would match unrelated data. */
 const ENCODED_MIN = 8;
@@ -19,7 +22,7 @@ export interface MaskedStream {
 
 /** Bytes are handled as Latin-1 strings, one character per byte, so that one regular expression works on any content. */
 export class Masker {
-  /** Maps each encoding of a secret, as Latin-1 bytes, to the name of its variable. */
+  /** Maps each encoded form of a secret, as Latin-1 bytes, to the name of the environment variable that contains the secret. */
   readonly #names = new Map<string, string>();
   readonly #inBytes: RegExp;
   readonly #inText: RegExp;
@@ -48,12 +51,14 @@ export class Masker {
     return masked === text ? bytes : Buffer.from(masked, 'latin1');
   }
 
-  /** Returns the variable's name for each occurrence of a secret. */
+  /** Returns the name of the environment variable for each occurrence of a secret. */
   find(bytes: Buffer): string[] {
     return Array.from(bytes.toString('latin1').matchAll(this.#inBytes), ([form]) => this.#names.get(form)!);
   }
 
-  /** Masks a part of a stream, including a partial secret at an edge where the stream was cut. */
+  /**
+   * Masks an excerpt of a stream. `cut` says at which edges the stream was cut off. There, a fragment of a secret is masked too.
+   */
   part(bytes: Buffer, cut: { readonly atStart: boolean; readonly atEnd: boolean }): Buffer {
     let text = bytes.toString('latin1').replace(this.#inBytes, MASK);
     const lead = cut.atStart ? this.#leadingFragment(text) : 0;
@@ -63,11 +68,13 @@ export class Masker {
     return Buffer.from(text, 'latin1');
   }
 
+  /** Returns a stream that masks its input and passes it to `sink`, even if a secret spans several chunks. */
   stream(sink: (chunk: Buffer) => void): MaskedStream {
     let held = '';
     return {
       push: (chunk) => {
         const text = held + chunk.toString('latin1');
+        // Hold back a possible start of a secret, but never split a complete match.
         let end = this.#partialSecretStart(text);
         for (const match of text.matchAll(this.#inBytes)) {
           if (match.index < end) end = Math.max(end, match.index + match[0].length);
@@ -125,7 +132,10 @@ function encodedForms(value: string): string[] {
   ];
 }
 
-/** Base64 output depends on the offset modulo 3. For each offset, returns the characters that depend only on the secret. */
+/**
+ * Returns the base64 forms of a secret. Inside longer data, its encoding depends on its byte offset modulo 3. So there is one
+ * form for each offset, without the edge characters that also depend on the neighbouring bytes.
+ */
 function base64Forms(bytes: Buffer): string[] {
   const cores = [0, 1, 2].map((offset) =>
     Buffer.concat([Buffer.alloc(offset), bytes])

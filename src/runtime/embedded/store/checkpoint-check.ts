@@ -2,14 +2,14 @@
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { MerkleRange } from '../../../core/structures/merkle.ts';
 
-/** A checkpoint with a valid signature, whose root is still to be compared. `note` is its signed text. */
+/** A checkpoint whose signature is valid, and whose root has yet to be compared with the ledger. `note` is its signed text. */
 export interface DueCheckpoint {
   readonly size: number;
   readonly root: Uint8Array;
   readonly note: string;
-  /** Its description in findings, such as `the saved checkpoint`. */
+  /** How problem reports refer to the checkpoint, such as `the saved checkpoint`. */
   readonly what: string;
-  /** The key that signed it. If set, the ledger must have declared that key. */
+  /** The public key that signed it. If set, it must be the signing key that the ledger's entries declare. */
   readonly key?: string;
 }
 
@@ -18,6 +18,7 @@ type Report = (index: number, problem: 'checkpoint' | 'truncated', detail: strin
 export class CheckpointCheck {
   readonly #due: readonly DueCheckpoint[];
   readonly #report: Report;
+  /** The key of the first checkpoint. It is the expected signing key until an entry declares another. */
   #firstKey: string | undefined;
   #next = 0;
   /** The newest checkpoint that matches, and the number of entries that it signs. */
@@ -29,7 +30,10 @@ export class CheckpointCheck {
     this.#report = report;
   }
 
-  /** Call after each entry. `namedKey` is the signing key that the ledger declares at this point. */
+  /**
+   * Checks the checkpoints that end at the entry just read. Call it after each entry. `range` is the Merkle tree of the entries
+   * so far, and `namedKey` is the signing key that they declare, or null if they declare none.
+   */
   reached(range: MerkleRange, namedKey: string | null): void {
     while (this.#due[this.#next]?.size === range.size) {
       const { size, root, note, what, key } = this.#due[this.#next++]!;

@@ -14,12 +14,17 @@ import type { CommitThreadData, FromCommitThread, ToCommitThread } from './messa
 import type { SharedStore } from './commit-threads.ts';
 import { Partition } from './partition.ts';
 
-const WITNESS_MS = 10_000; // the witness detects a truncated ledger, except for entries newer than this
+const WITNESS_MS = 10_000; // how often the witness countersigns; it cannot detect the loss of entries newer than this
 
-// A thread started without data is the shared thread, which receives one port per store.
+// A dedicated thread gets its store in `workerData`. A thread that several stores share gets none, and instead receives a message
+// with a port for each store.
 if (workerData === null) parentPort!.on('message', (store: SharedStore) => serve(store.data, store.port));
 else serve(workerData as CommitThreadData, parentPort!);
 
+/**
+ * Opens one store file, sends its records to the main thread, and then handles the requests on `port`. `Partition` is the open
+ * file, and does all of the SQL.
+ */
 function serve(data: CommitThreadData, port: MessagePort): void {
   /** Replies to send once everything written so far has been synced. */
   let pendingReplies: (() => void)[] = [];
@@ -84,7 +89,10 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     }
   }
 
-  /** Runs one step of history maintenance per event loop turn, so that commits continue in between. */
+  /**
+   * Schedules history maintenance (compressing and pruning old rows), one step per event loop turn so that commits continue in
+   * between.
+   */
   function maintainSoon(partition: Partition): void {
     if (maintenance !== null || !partition.isHistoryDue) return;
     maintenance = setImmediate(() => {
@@ -96,6 +104,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     });
   }
 
+  // Syncs the write-ahead log, and then sends the replies that were waiting when the sync began.
   function sync(partition: Partition): void {
     const covered = pendingReplies;
     pendingReplies = [];
@@ -122,6 +131,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     }
   }
 
+  // Replies with ledger entries, once everything written so far is durable. `call` is the id of the request.
   function read(call: number, readEntries: () => readonly LedgerEntry[]): void {
     try {
       const entries = readEntries();

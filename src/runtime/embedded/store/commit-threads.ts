@@ -24,11 +24,16 @@ export interface SharedStore {
 
 interface Shared {
   readonly worker: Worker;
+  /** One stand-in for a worker for each store that uses the thread. */
   readonly users: Set<EventEmitter>;
 }
 
 let shared: Shared | null = null;
 
+/**
+ * Returns a dedicated worker, or if `isShared` an object that behaves like one but talks to the shared worker over its own
+ * channel. The shared worker is terminated when its last channel closes.
+ */
 export function startCommitThread(data: CommitThreadData, isShared: boolean): CommitThread {
   if (!isShared) return startWorker(data);
   const current = (shared ??= startShared());

@@ -22,9 +22,15 @@ const RAISED_BY_TRIGGER = 1811;
 const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and hosts opening the file write
 
 /**
- * Tables added in layout 2. `checkpoint.note` is a signed checkpoint. `journal` has rows per commit and class: class 0 is kept,
- * and class 1 belongs to the window, the part of the journal that is dropped when it grows too large. Rows with sequence 0
- * contain the records at opening (class 0, or 2 if they belong to the window) and how much of the window was dropped (class 1).
+ * The tables added in schema version 2:
+ *
+ * - `segment` contains the ledger's entries.
+ * - `checkpoint` contains signed checkpoints, as text in `note`.
+ * - `journal` has up to two rows per commit, distinguished by `class`. Class 0 is kept. Class 1 belongs to the journal's window,
+ * whose oldest rows are dropped when it exceeds a size limit.
+ *
+ * Journal rows with sequence 0 are not commits. With class 0 or 2 (part of the window), they contain the records as they were
+ * when the store was opened. With class 1, they say how much of the window was dropped.
  */
 export const ADDED_IN_2: string = `
 ${SEGMENT_TABLE}
@@ -39,7 +45,7 @@ CREATE TABLE journal (
 ) STRICT, WITHOUT ROWID;
 `;
 
-/** Added in layout 3: long activity results, stored once under the hash by which the journal refers to them. */
+/** The table added in schema version 3: long activity results, stored once under the hash by which the journal refers to them. */
 export const ADDED_IN_3: string = `
 CREATE TABLE result (hash BLOB PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
 `;
@@ -62,8 +68,13 @@ PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${LAYOUT};
 `;
 
+/** Migrates a file from schema version 1 to 2. */
 export type Migrate = (database: DatabaseSync, path: string) => void;
 
+/**
+ * The row of the `host` table. `pid` and `started` (its start time) identify the process that has the store open, and `instance`
+ * is a unique id of that opening. All three are null after a clean close.
+ */
 export interface HostRow {
   readonly realm: string;
   readonly host: string;
@@ -125,7 +136,10 @@ export function readStoreLayout(database: DatabaseSync, path: string): number {
 /** A selection of tables, each named by its actor and table name. */
 export type Tables = readonly (readonly [room: string, table: string])[];
 
-/** Reads records, sorted by actor, table and key in UTF-16 order. SQLite's byte order differs outside the basic plane. */
+/**
+ * Reads all records, or those of the tables in `only`. They are sorted by actor, table and key in UTF-16 order, in JavaScript
+ * because SQLite's byte order differs for characters beyond U+FFFF.
+ */
 export function readRecords(
   database: DatabaseSync,
   realm: string,
@@ -155,7 +169,8 @@ const IO_ERROR = 10;
 const CORRUPT = 11;
 const FULL = 13;
 const NOT_A_DATABASE = 26;
-const FREE_BYTES_MIN = 1024 * 1024; // below this, an I/O error means a full disk, which WAL shared memory reports that way
+// With less free space, an I/O error counts as a full disk, which is how SQLite reports one for its shared-memory file.
+const FREE_BYTES_MIN = 1024 * 1024;
 
 export function storeError(path: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
@@ -176,7 +191,7 @@ export function storeError(path: string, cause: unknown): StoreError {
       { cause },
     );
   }
-  // Raised by the trigger in history-moved.ts.
+  // The store was marked as moved elsewhere. The mark is a trigger (see history-moved.ts) whose message needs no rewording.
   if (extended === RAISED_BY_TRIGGER) return new StoreError('failed', text, { cause });
   if (code === BUSY) {
     return new StoreError('busy', `${path} is being written by another process (${text}): wait for it or end it`, { cause });

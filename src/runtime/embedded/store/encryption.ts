@@ -1,8 +1,10 @@
 /**
- * Encryption at rest for an embedded fleet. The file `store.key` beside the store contains its data key, wrapped by a master key.
- * Readers locate that file from the store's path, and see plaintext through temporary views that shadow the tables. Writers
- * encrypt ("seal") values themselves, and address the real tables as `main.record` and so on. Data stored before the key existed
- * is read unchanged.
+ * Encryption at rest for the store of a single-process fleet. Values are encrypted ("sealed") with a data key. The file
+ * `store.key` beside the store contains that key, itself encrypted ("wrapped") with the user's master key.
+ *
+ * Readers see plaintext through temporary views that have the same names as the tables, and so shadow them. Writers encrypt
+ * values themselves, and address the real tables as `main.record` and so on. Data stored before the key existed is read
+ * unchanged.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -17,7 +19,7 @@ import { asBuffer, StreamKey } from '../crypto/stream-key.ts';
 export const KEY_FILE = 'store.key';
 const FORMAT = 1;
 const TEXT_MARK = 'sealed.3.';
-const BYTES_MARK = Buffer.of(0xff, 0x53, 0x4b, 0x31); // neither UTF-8 nor Zstandard starts like this
+const BYTES_MARK = Buffer.of(0xff, 0x53, 0x4b, 0x31); // prefix of encrypted bytes; neither UTF-8 nor Zstandard starts like this
 const VIEWS = `
   CREATE TEMP VIEW record AS SELECT realm, host, room, "table", key, version, unsealed(value) AS value FROM main.record;
   CREATE TEMP VIEW journal AS
@@ -29,6 +31,7 @@ interface KeyFile {
   readonly format: number;
   /** Where the master key was last found, such as `env:NAME`. It is not secret. */
   readonly source: string;
+  /** The data key, encrypted with the master key. */
   readonly wrapped: string;
   /** True while data stored before the key existed is still unencrypted. */
   readonly hasPlainText?: boolean;
@@ -60,7 +63,10 @@ export class DataKey {
     return TEXT_MARK + this.seal(typeof plain === 'string' ? Buffer.from(plain) : plain).toString('base64');
   }
 
-  /** Decrypts bytes. Plaintext passes through, and so does tampered ciphertext, which then fails its hash check. */
+  /**
+   * Decrypts bytes. Plaintext is returned unchanged. So is tampered ciphertext, which a later check of the data's hash then
+   * rejects.
+   */
   open(stored: Uint8Array): Buffer {
     const bytes = asBuffer(stored);
     const isSealed = BYTES_MARK.equals(bytes.subarray(0, BYTES_MARK.length));
@@ -76,7 +82,10 @@ export function isEncrypted(directory: string): boolean {
   return existsSync(join(directory, KEY_FILE));
 }
 
-/** Gives a host's directory a data key unless it has one. Throws `SkeinError` if the master key is missing or wrong. */
+/**
+ * Gives a host's directory a data key unless it has one. `source` says where the master key is, such as `env:NAME`. `hasData` is
+ * true if the directory already contains unencrypted data. Throws `SkeinError` if the master key is missing or wrong.
+ */
 export function encryptDirectory(directory: string, source: string, hasData = false): void {
   const master = localMasterKey(source);
   const known = readKeyFile(directory);
@@ -165,7 +174,7 @@ function readKeyFile(directory: string): KeyFile | null {
   try {
     file = JSON.parse(readFileSync(path, 'utf8')) as Partial<KeyFile> | null;
   } catch {
-    // reported below
+    // The invalid file is reported below.
   }
   if ((file?.format ?? 0) > FORMAT)
     throw new NewerStoreError(`${path} has format ${file!.format}, this version reads ${FORMAT}: use a newer Skein`);

@@ -35,7 +35,10 @@ const ENTRIES_PER_PAGE = 20_000;
 const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
 
 export interface ErasableStore {
-  /** Decrypts the writes of journal rows. Everything else that is read is plain text. */
+  /**
+   * Decrypts the values in the `writes` of journal rows, or is null if they need no decryption. Everything else is read as
+   * plaintext.
+   */
   readonly cipher: StoreCipher | null;
   readonly blobs: Pick<Blobs, 'get'>;
   records(query: StoreQuery): Promise<readonly StoredWrite[]>;
@@ -44,20 +47,27 @@ export interface ErasableStore {
   /** Yields the ledger entries whose bodies pass `mayMatch`, which may be called with several bodies concatenated. */
   entries(mayMatch: (bodies: Buffer) => boolean): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
   /**
-   * Erases inputs and writes from the journal. Call it after `journal`, once the ledger records the erasure. It is idempotent.
+   * Erases the given parts (single inputs and writes) from the journal. Call it after reading `journal()` to its end, and only
+   * once the ledger records the erasure. It is idempotent.
    */
   eraseParts(parts: ErasedParts): Promise<void>;
   /** Removes these messages from the search index. Call it after `eraseParts`, or they would be indexed again. */
   unindex(ids: readonly string[]): Promise<void>;
-  /** Deletes abandoned blobs, and those in `erased` that are unreferenced and were not stored again after `since`. */
+  /**
+   * Deletes old blobs that nothing refers to. Also deletes the blobs whose hashes are in `erased`, however new, unless they are
+   * still referenced or were stored again after the time `since`.
+   */
   sweepBlobs(erased: readonly string[], since: number): Promise<void>;
   /** Resolves once the deleted data is gone from all of the store's files. */
   scrub(): Promise<void>;
 }
 
-/** `store` must be the open store for the file at `path`. */
+/** Implements `ErasableStore` for a SQLite file. `store` must be the open store for the file at `path`. */
 export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 'openedAt'>): ErasableStore {
-  /** The position of the last row in each group of archived journal blocks. */
+  /**
+   * Older journal rows are archived in compressed blocks, and the blocks of the same commits form a group. This maps each group
+   * that `journal()` has read to the position of its last row, so that `eraseParts` can skip unaffected groups.
+   */
   const ends = new Map<number, Position>();
   return {
     cipher: null,
@@ -94,7 +104,8 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
     },
     unindex: (ids) => changeSearchFile(path, (tables) => tables.erase(ids)),
     async sweepBlobs(names, since) {
-      // A blob that an earlier process stored without committing can never be referenced.
+      // Unreferenced blobs older than this are garbage. A newer one may belong to a running activity that has not committed yet,
+      // but not if it was stored before this process opened the store.
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
       if (existsSync(join(dirname(path), 'blobs')))
         await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
@@ -103,6 +114,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
   };
 }
 
+/** Returns the matching entries of one page of the ledger, and the index at which the next page starts, or null at the end. */
 function entriesFrom(
   database: DatabaseSync,
   from: number,
@@ -119,8 +131,12 @@ function entriesFrom(
   return { found, next: null };
 }
 
-/** Rewrites recent rows before archived blocks. The commit thread only moves rows from recent to archived, so none is missed. */
+/**
+ * Rewrites the journal without `parts`. Recent rows are rewritten before archived blocks. The commit thread moves rows only from
+ * recent to archived, so in this order no row is missed.
+ */
 async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: ReadonlyMap<number, Position>): Promise<void> {
+  // Each item of `parts` is a row's incarnation, sequence and class, followed by the indexes of the parts to erase from that row.
   const chosen = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
   const erase = (row: JournalRow): JournalRow | null => {
     const positions = chosen.get([row.incarnation, row.sequence, row.class].join());
@@ -141,6 +157,8 @@ async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: 
       );
   });
   let left = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
+  // Visit the groups in order: `first` identifies a group, and kinds 1 and 2 are journal blocks. A group is skipped if no commits
+  // remain, or if it is known to contain none of them.
   for (const { first } of database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()) {
     const [end, before] = [ends.get(Number(first)), left.length];
     if (end !== undefined) left = left.filter((one) => comparePositions(one, end) > 0);

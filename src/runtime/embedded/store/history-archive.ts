@@ -1,6 +1,9 @@
 /**
- * Moves the oldest rows of the `segment` (ledger) and `journal` tables into compressed, indexed blocks. It also trims the
- * journal's window: the inputs that are kept only up to a size limit. Call every function inside a transaction.
+ * Moves the oldest rows of the `segment` (ledger) and `journal` tables into compressed, indexed blocks in the `archive` table.
+ *
+ * Journal rows of class 0 are kept until they are pruned. The other rows form the journal's window, which is kept only up to a
+ * size limit. Window rows go into blocks of their own, so that the oldest can be dropped. Call every function inside a
+ * transaction.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
@@ -18,7 +21,10 @@ import {
 } from './journal-rows.ts';
 import { packSegments, type SegmentRow } from './segment-blocks.ts';
 
-/** A block ends with the first row beyond these sizes. Blocks are decompressed whole, about twenty of them for a ledger proof. */
+/**
+ * A block ends with the first row that takes it beyond these sizes. They are small because a block is always decompressed whole,
+ * and a ledger proof reads about twenty blocks.
+ */
 export const JOURNAL_BYTES_MAX: number = 2 * 1024 * 1024;
 const LEDGER_BYTES_MAX = 1024 * 1024;
 
@@ -30,6 +36,7 @@ export interface Owner {
 export interface Archived {
   /** The bytes removed from the two tables. */
   readonly bytes: number;
+  /** The uncompressed size of the new window block, or 0 if there is none. */
   readonly windowBytes: number;
   /** True if more rows may be waiting. */
   readonly more: boolean;
@@ -63,6 +70,7 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
   }
   const last = journal.at(-1);
   if (last === undefined) return { bytes, windowBytes: 0, more };
+  // The journal block and the window block of the same commits share this number, which is stored in `archive.first`.
   const group = Number(database.prepare('SELECT coalesce(max(id), 0) + 1 AS id FROM archive').get()!['id']);
   addJournalBlock(
     database,
@@ -82,12 +90,16 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
   return { bytes, windowBytes, more };
 }
 
+/** Returns the uncompressed size of all window blocks that were not dropped. A dropped block has `live = 0`. */
 export function archivedWindowBytes(database: DatabaseSync): number {
   const sql = 'SELECT coalesce(sum(bytes), 0) AS bytes FROM archive WHERE kind = ? AND live > 0';
   return Number(database.prepare(sql).get(WINDOW_BLOCK)!['bytes']);
 }
 
-/** Replaces the oldest window block with a marker of the dropped range. Returns its former size, or 0 if there is none. */
+/**
+ * Drops the rows of the oldest window block. In their place it keeps one marker row per incarnation (sequence 0, class 1), whose
+ * `droppedTo` is the last commit that was dropped. Returns the block's former size, or 0 if there is no such block.
+ */
 export function dropOldestWindow(database: DatabaseSync): number {
   const oldest = database
     .prepare('SELECT id, bytes FROM archive WHERE kind = ? AND live > 0 ORDER BY first LIMIT 1')
@@ -125,7 +137,7 @@ function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): vo
   addBlock(database, { kind: LEDGER_BLOCK, first: rows[0]!.first, count, times, keys }, packSegments(rows));
 }
 
-/** Returns the block's uncompressed size. */
+/** Adds a journal or window block, and returns its uncompressed size. */
 function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly JournalRow[]): number {
   if (rows.length === 0) return 0;
   const keys = new Set<string>();
@@ -147,6 +159,10 @@ function addJournalBlock(database: DatabaseSync, kind: number, first: number, ro
   return packed.bytes;
 }
 
+/**
+ * `first` is the index of a ledger block's first entry, or a journal block's group number. `keys` are the ids that the block
+ * mentions, under which it is indexed.
+ */
 interface BlockMetadata {
   readonly kind: number;
   readonly first: number;

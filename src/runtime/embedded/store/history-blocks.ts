@@ -9,7 +9,10 @@ import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { StoreError } from '../../../core/ports/store.ts';
 import { decryptFromStore } from './encryption.ts';
 
-/** Values of `archive.kind`. A window block has the journal rows that are kept only up to a size limit. */
+/**
+ * Values of `archive.kind`. A block contains ledger entries, permanent journal rows, or rows of the journal's window (those that
+ * are kept only up to a size limit).
+ */
 export const LEDGER_BLOCK = 0;
 export const JOURNAL_BLOCK = 1;
 export const WINDOW_BLOCK = 2;
@@ -17,9 +20,10 @@ export const WINDOW_BLOCK = 2;
 const ROW_HEAD_BYTES = 25;
 const CHUNK_BYTES = 256 * 1024;
 const WHOLE_BYTES_MAX = 16 << 20;
-// Compression levels 1 and 2 miss large state that repeats from one commit to the next.
+// Level 3 is used because levels 1 and 2 fail to notice large state that repeats from one commit to the next.
 const PARAMS = { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1 };
 
+/** A table row in generic form: its three numeric columns, and its binary columns as `cells`. */
 export interface BlockRow {
   readonly numbers: readonly [number, number, number];
   readonly cells: readonly Uint8Array[];

@@ -1,8 +1,10 @@
 /**
- * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the archive blocks that mention them. A
- * B-tree row per random key would dirty one page per key. Instead, each block adds one row of (hash, block id) pairs, and every
- * 64 such rows are redistributed over 256 buckets. A lookup reads one bucket and the recent rows. Hashes can collide, so callers
- * must check the results.
+ * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the archive blocks that mention them. An
+ * archive block is a compressed batch of old ledger entries or journal rows.
+ *
+ * One index row per key would dirty one B-tree page per key, because keys are random. Instead, each block adds a single row of
+ * (key hash, block id) pairs to the `RECENT` bucket. Once there are 64 such rows, their pairs are redistributed over 256 buckets
+ * by hash. A lookup reads one bucket and the recent rows. Hashes can collide, so callers must check the results.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { canonicalJson } from '../../../core/kernel/index.ts';
@@ -23,6 +25,10 @@ export function addIds(text: string, keys: Set<string>): void {
   for (const run of text.match(/[0-9a-f]{32,}/g) ?? []) if (run.length === ID_CHARS) keys.add(run);
 }
 
+/**
+ * Adds the keys that a journaled input mentions. A request from a handler, such as a step's result, has a `key` of the form
+ * `<agent>/<message id>`.
+ */
 export function addInputKeys({ input, causation }: JournalInput, keys: Set<string>): void {
   if (causation !== null) keys.add(causation);
   for (const { key } of handlerRequests(input)) addIds(String(key), keys);
@@ -33,7 +39,10 @@ export function addInputKeys({ input, causation }: JournalInput, keys: Set<strin
   } else if ('key' in input) addIds(input.key, keys);
 }
 
-/** A call result or a signal from another partition ends a message's wait, and nothing else in that commit names the message. */
+/**
+ * Adds the message ids in a transfer, which is a batch of items from another partition. A call result (`ended`) or a `signal` in
+ * it wakes a waiting message, and nothing else in that commit names that message.
+ */
 function addTransferKeys(data: unknown, keys: Set<string>): void {
   const { transfers = [] } = data as { readonly transfers?: readonly Readonly<Record<string, unknown>>[] };
   for (const { is, key, id } of transfers) if (is === 'ended' || is === 'signal') addIds(String(key ?? id), keys);
@@ -53,7 +62,10 @@ export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, key
   for (const letter of text.match(/"letter":"[^"\\]*(?:\\.[^"\\]*)*"/g) ?? []) keys.add(letter);
 }
 
-/** Returns the index key for entries about a dead letter, which is the JSON fragment that appears in their bodies. */
+/**
+ * Returns the index key for ledger entries about the dead letter `letter`. The key is the JSON fragment that appears in their
+ * bodies.
+ */
 export function letterKey(letter: string): string {
   return `"letter":${canonicalJson(letter)}`;
 }
@@ -83,7 +95,10 @@ export function blocksWith(database: DatabaseSync, keys: Iterable<string>): read
   return [...blocks].toSorted((a, b) => a - b);
 }
 
-/** Removes pruned blocks from one batch of index rows, inside a transaction. Returns the rowid to continue after, or null. */
+/**
+ * Removes the pairs of pruned blocks from one batch of index rows, starting after the rowid `after`. Call it inside a
+ * transaction. Returns the last rowid processed, or null if no rows were left.
+ */
 export function dropDeadPairs(database: DatabaseSync, after: number): number | null {
   const rows = database
     .prepare('SELECT rowid AS row, pairs FROM archive_index WHERE rowid > ? ORDER BY rowid LIMIT 512')
@@ -124,7 +139,10 @@ function encode(numbers: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** FNV-1a over UTF-16 code units, with the high half folded into the bucket bits. It is part of the stored format. */
+/**
+ * Hashes a key with FNV-1a over its UTF-16 code units. The high half is mixed into the low bits, which select the bucket. The
+ * function is part of the stored format, and must not change.
+ */
 export function hashIndexKey(key: string): number {
   let hash = 0x811c_9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);

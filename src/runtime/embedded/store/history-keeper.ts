@@ -1,7 +1,11 @@
 /**
- * Maintains a store's history on the commit thread, in short transactions between commits. It compresses recent rows into archive
- * blocks, trims the journal's window (the inputs kept only up to a size limit), and applies a pruning that the ledger has
- * recorded. Every step leaves the store consistent, so none needs a sync.
+ * Maintains a store's history, in short transactions between commits on the thread that writes them. It has three jobs:
+ *
+ * - compress recent ledger and journal rows into archive blocks
+ * - trim the journal's window, which is the inputs that are kept only up to a size limit
+ * - apply a pruning that the ledger has recorded
+ *
+ * Every step leaves the store consistent, so no step needs a disk sync.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { fromUtf8 } from '../../../core/kernel/index.ts';
@@ -20,14 +24,22 @@ export class HistoryKeeper {
   readonly #owner: Owner & { readonly instance: string };
   readonly #windowBytesMax: number;
   /**
-   * Bytes committed since the last step. It starts at the threshold, because an earlier session may have left rows to archive.
+   * Bytes committed since rows were last archived. It starts at the threshold, because an earlier incarnation may have left rows
+   * to archive.
    */
   #written = ARCHIVE_EVERY_BYTES;
-  /** The size of the archived window. Null until it is needed. */
+  /** The uncompressed size of the window's archive blocks. Null until it is needed. */
   #windowBytes: number | null = null;
+  /**
+   * True if the `result` table, in which an older schema kept long activity results, still has rows. Archiving copies them into
+   * the blocks, after which the table is emptied.
+   */
   #hasResults: boolean;
   #pruning: Pruning | null;
-  /** Set when all rows must be archived, because pruning works only on blocks. */
+  /**
+   * True if all recent rows must be archived, however few. That is needed before pruning, which works only on blocks, and before
+   * emptying the `result` table.
+   */
   #archivesAll: boolean;
   /** Set after a failed step, until enough new data has been committed. */
   #isPaused = false;
@@ -46,13 +58,16 @@ export class HistoryKeeper {
     return this.#written >= ARCHIVE_EVERY_BYTES || this.#archivesAll || this.#isWindowFull || this.#pruning !== null;
   }
 
-  /** Call after each commit. */
+  /** Counts the bytes of a commit. Call it after each commit. */
   wrote(bytes: number): void {
     this.#written += bytes;
     if (this.#written >= ARCHIVE_EVERY_BYTES) this.#isPaused = false;
   }
 
-  /** Call inside the transaction that appends an `erasure` entry. If it records a pruning, that replaces any unfinished one. */
+  /**
+   * Starts a pruning if this `erasure` ledger entry records one. The new pruning replaces any unfinished one. Call it inside the
+   * transaction that appends the entry.
+   */
   notePruning(body: Uint8Array, index: number): void {
     const record = parsePruneRecord(body, index);
     if (record === null) return;
@@ -69,6 +84,7 @@ export class HistoryKeeper {
     const before = { archivesAll: this.#archivesAll, hasResults: this.#hasResults, wasPruning: this.#pruning !== null };
     try {
       this.#database.exec('BEGIN IMMEDIATE');
+      // `instance` identifies the opening of the store that currently owns the file.
       if (this.#database.prepare('SELECT instance FROM host').get()?.['instance'] !== this.#owner.instance)
         throw new Error('another process has taken the store over');
       log.wrote(0, this.#work());
@@ -115,6 +131,7 @@ export class HistoryKeeper {
       this.#hasResults = false;
       this.#archivesAll = false;
     }
+    // An estimate of the compressed size.
     return Math.ceil(bytes / 4);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Finds the journaled inputs and ledger entries that mention a key, such as a message id. It searches the archive blocks that the
- * index points to, and the recent rows that are not archived yet.
+ * Finds the journaled inputs and ledger entries that mention a key, such as a message id. Older history is stored in compressed
+ * archive blocks, so only the blocks that the index lists for the key are searched. The recent rows that are not archived yet are
+ * all searched.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { isId } from '../../../core/kernel/index.ts';
@@ -16,6 +17,7 @@ import { readSegments, type SegmentRow } from './segment-blocks.ts';
 import { segmentEntries, copyEntry, storedEntries } from './segment.ts';
 
 const BLOCKS_PER_PAGE = 8;
+/** A placeholder for the realm and host that `segmentEntries` requires. The results here do not include them. */
 const NO_OWNER = { realm: '', host: '' };
 const TEXT_SEARCH_KEYS_MAX = 16;
 
@@ -24,7 +26,10 @@ export interface MentionsOptions {
   readonly withWrites?: boolean;
 }
 
-/** Returns one page. `after` is the id of the last block searched. The last page adds the recent rows, from the same snapshot. */
+/**
+ * Returns one page of mentions. `layout` is the store's schema version, and version 1 has no journal. `after` is the id of the
+ * last block that the previous page searched. The last page also searches the recent rows.
+ */
 export function findMentions(
   database: DatabaseSync,
   layout: number,
@@ -59,10 +64,12 @@ function isLedgerBlock(database: DatabaseSync, id: number): boolean {
   return database.prepare('SELECT kind FROM archive WHERE id = ?').get(id)?.['kind'] === LEDGER_BLOCK;
 }
 
+/** Returns the ledger rows that are not archived yet. Each row (segment) contains several consecutive entries. */
 function recentSegments(database: DatabaseSync): Iterable<SegmentRow> {
   return database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate() as unknown as Iterable<SegmentRow>;
 }
 
+/** Returns the inputs in these rows that mention one of the keys, each with the commit that it led to. */
 export function inputsIn(
   rows: Iterable<JournalRow>,
   keys: ReadonlySet<string>,
@@ -76,10 +83,12 @@ export function inputsIn(
     if (ids?.some((id) => asBuffer(row.inputs).includes(id)) === false) continue;
     const source = options.withWrites === true ? { row } : {};
     let unpacked: readonly RecordWrite[] | undefined;
+    // An input may refer to one of its commit's writes instead of repeating the value. `withValues` uses this to restore it.
     const valueOfWrite = (index: number): string | null | undefined => {
       const value = (unpacked ??= unpackWrites(row.writes))[index]?.value;
       return value == null || cipher == null ? value : cipher.decrypt(value);
     };
+    // `n` is the input's position in its commit. It identifies a `local` input (an activity's report), which has no id.
     for (const { n, ...input } of parseInputs(row).inputs)
       if (hasAny(keys, (mentioned) => addInputKeys(input, mentioned)))
         found.push({
@@ -118,6 +127,7 @@ export function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySe
   return found;
 }
 
+/** Whether `collect` adds one of `keys` to the set that it is given. */
 function hasAny(keys: ReadonlySet<string>, collect: (mentioned: Set<string>) => void): boolean {
   const own = new Set<string>();
   collect(own);

@@ -1,13 +1,20 @@
-/** The tables that store layout 4 adds for history: compressed blocks of the ledger and journal, their index, and the last pruning. */
+/**
+ * The tables that version 4 of the store's schema adds for history: compressed blocks of the ledger and journal, their index, and
+ * the last pruning.
+ */
 
 /**
- * - `archive`: `kind` is 0 for the ledger, 1 for the journal and 2 for the journal's window (inputs kept only up to a size
- * limit). A ledger block has `count` entries from `first`, of which `live` are not pruned. The journal and window blocks of the
- * same commits share `first`. `bytes` is the uncompressed size. `data` is the last column, so the others can be read without it.
- * - `archive_index`: pairs of a key's hash and a block id. `last` is the highest id in `pairs`.
- * - `pruning`: the body of the newest ledger entry that records a pruning, the last block that it was applied to, and the latest
- * cutoff of any pruning.
- * - `ledger_name`: the name under which this ledger is registered with the witness.
+ * - `archive` has one row per compressed block.
+ *   - `kind` is 0 for the ledger, 1 for the journal, and 2 for the journal's window (inputs kept only up to a size limit).
+ *   - A ledger block has `count` entries starting at index `first`, of which `live` are not pruned.
+ *   - For the other kinds, `first` is a group number that the journal and window blocks of the same commits share.
+ *   - `first_at` and `last_at` are the time range of the content, and `bytes` is its uncompressed size.
+ *   - `data` is the last column, so that the others can be read without loading it.
+ * - `archive_index` maps keys, such as message ids, to blocks. `pairs` has (key hash, block id) pairs, and `last` is the highest
+ * block id among them.
+ * - `pruning` has one row, for the newest ledger entry that records a pruning. `entry` and `body` are that entry's index and
+ * body, `block` is the last block processed, and `cutoff` is the latest cutoff time of any pruning.
+ * - `ledger_name` has one row, with the name under which this ledger is registered with the witness.
  */
 export const HISTORY_TABLES: string = `
 CREATE TABLE archive (

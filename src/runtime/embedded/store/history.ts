@@ -1,6 +1,8 @@
 /**
- * The `History` port for a SQLite store. Each call reads one snapshot, so it is safe beside a running host, and no lock is kept
- * between calls.
+ * The `History` port for a SQLite store: queries over its journal and ledger. Each call reads one snapshot, so it is safe beside
+ * a running host, and no lock is kept between calls.
+ *
+ * Recent rows are in ordinary tables. Older rows are in compressed blocks in the `archive` table.
  */
 import { extname } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
@@ -20,7 +22,11 @@ import { withSnapshot } from './reading.ts';
 
 const PAGE_BYTES = 2 * 1024 * 1024;
 
-/** A position in the journal. `group` identifies the last pair of archived journal and window blocks that was read. */
+/**
+ * A position in the journal. A range of commits is archived as a group of up to two blocks: one with its permanent rows
+ * (`kind = 1`), and one with the rows that are kept only up to a size limit (`kind = 2`). `group` is the last group that was
+ * read, by the number in `archive.first`.
+ */
 export type Cursor = Position & { readonly group: number };
 
 export class SqliteHistory implements History {
@@ -40,6 +46,7 @@ export class SqliteHistory implements History {
 
   commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {
     this.#read(done, (database) => {
+      // Schema version 1 has no journal.
       if (readStoreLayout(database, this.#path) < 2) return { commits: [], cursor: null };
       const { rows, next } = rowsAfter(
         database,
@@ -109,7 +116,10 @@ export function onPruneThread<T>(request: PruneRequest, signal?: AbortSignal): P
   });
 }
 
-/** Returns the next page of journal rows. Rows may be archived between pages, so the cursor always includes the last position. */
+/**
+ * Returns the next page of journal rows: the next archived group that overlaps the time range, or else recent rows. Rows may be
+ * archived between two pages, so the cursor also has the last commit that was returned, and rows up to it are skipped.
+ */
 export function rowsAfter(
   database: DatabaseSync,
   { from, to }: { readonly from: number; readonly to: number },
@@ -135,7 +145,10 @@ export function rowsAfter(
   return { rows, next: group === null && bytes < PAGE_BYTES ? null : after };
 }
 
-/** Groups journal rows into commits, each with its decoded inputs and writes. */
+/**
+ * Groups journal rows into commits, each with its decoded inputs and writes. Rows with sequence 0 are not commits, and are
+ * skipped.
+ */
 export function rowsToCommits(rows: readonly JournalRow[], cipher?: StoreCipher | null): CommitsPage['commits'] {
   const commits: JournalRow[][] = [];
   for (const row of rows) {
@@ -144,6 +157,7 @@ export function rowsToCommits(rows: readonly JournalRow[], cipher?: StoreCipher 
     if (last !== undefined && comparePositions(last[0]!, row) === 0) last.push(row);
     else commits.push([row]);
   }
+  // `n` orders the inputs across a commit's rows. `withValues` restores values that an input stores as a reference to a write.
   return commits.map((parts) => {
     const writes = parts.flatMap((row) => unpackWrites(row.writes, cipher));
     const inputs = parts.flatMap((row) => parseInputs(row).inputs).toSorted((a, b) => a.n - b.n);

@@ -1,7 +1,7 @@
 /**
- * The key that signs the checkpoints of a store or a witness. It is kept beside the database: `host.key` has the seed, readable
- * only by its owner, and `host.pub` has one public key per line, including those of earlier seeds. Anyone who can read the seed
- * can sign a rewritten history, which only a checkpoint saved elsewhere can reveal.
+ * The key that signs the checkpoints of a store or a witness. It is kept in two files beside the database. `host.key` has the
+ * seed (the Ed25519 private key), readable only by its owner. `host.pub` has one public key per line, including those of earlier
+ * seeds. Anyone who can read the seed can sign a rewritten history, and only a checkpoint saved elsewhere can reveal that.
  */
 import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from 'node:crypto';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,11 +11,13 @@ import type { NoteKey, NoteSigner } from '../../../core/protocol/index.ts';
 import { noteKey, parseNoteKey } from '../../../core/protocol/checkpoint.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
+/** The DER prefixes that turn a raw Ed25519 seed or public key into a form that Node can import. */
 const SEED_TO_PKCS8 = Buffer.from('302e020100300506032b657004220420', 'hex');
 const KEY_TO_SPKI = Buffer.from('302a300506032b6570032100', 'hex');
 
 /**
- * Loads or creates the signing key beside a database. `name` is the signer's name, and `witness` marks a key that countersigns.
+ * Loads or creates the signing key beside the database at the path `store`, and returns a signer for checkpoints (signed
+ * "notes"). `name` appears in its signatures. Set `witness` for a signer that countersigns.
  */
 export function signerBeside(store: string, name: string, witness = false): NoteSigner {
   const file = join(dirname(store), 'host.key');

@@ -1,7 +1,16 @@
 /**
- * Verifies a fleet's journal (the inputs and writes of each commit) against the digests in its ledger, and its current records
- * against the writes in that journal. The caller passes the ledger entries in order, after each one the journal rows for which
- * `isDue` is true, and finally the records. Memory use grows with the number of records, not with the history.
+ * Verifies that a fleet's journal and records were not tampered with. For each commit, the ledger has an entry with a digest of
+ * its journal rows. This check compares the rows with those digests, and the current records with the last writes in the rows. A
+ * row consists of parts (its single inputs and writes). Each part has a salted hash, its `leaf`, and the digest covers the
+ * leaves.
+ *
+ * The caller drives a `JournalCheck` in this order:
+ *
+ * 1. `entry` for each ledger entry. Whenever it returns true, `row` for the next journal rows while `isDue` is true.
+ * 2. `endLedger`, and `row` for the remaining rows.
+ * 3. `record` for each current record, and then `finish`.
+ *
+ * Memory use grows with the number of records, not with the length of the history.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { BlobRef, StoredWrite } from '../../../core/ports/index.ts';
@@ -30,34 +39,48 @@ export interface JournalVerdict {
   readonly prunedBefore: number;
 }
 
+/** What the ledger says about one commit, with the index and time of that ledger entry. */
 interface Digests extends Position {
   readonly index: number;
   readonly time: number;
+  /** The digest of the commit's permanent row (class 0). */
   readonly journal: string;
+  /** The digest of its second row, if any, which has the inputs that are kept only up to a size limit. */
   readonly window?: string;
+  /** Set once the permanent row has been found in the journal. */
   hasRow?: true;
 }
 
 export class JournalCheck {
-  /** The blobs that the journal refers to, by hash. */
+  /** The blobs that the journal refers to, by hash, each with the ledger index of a commit that refers to it. */
   readonly blobs: Map<string, BlobRef & { readonly index: number }> = new Map();
   readonly findings: { readonly index: number; readonly problem: 'record' | 'blob'; readonly detail: string }[] = [];
   readonly #cipher: StoreCipher | null | undefined;
   readonly #counts = { commits: 0, records: 0, uncoveredRecords: 0, erasedParts: 0, prunedBefore: 0 };
-  /** The last write of each record, unless there has been a gap in the history since. */
+  /**
+   * The last write of each record since the most recent gap in the history. `at` is the write's position in its commit, and
+   * `index` is the ledger index of the commit's digest.
+   */
   readonly #written = new Map<
     string,
     { readonly salt: string; readonly leaf: string; readonly at: number; readonly index: number }
   >();
   /** Erased parts whose erasure entry has not been seen yet, each with the ledger index of its commit. */
   readonly #unexplained = new Map<string, number>();
-  /** The newest commits that have no journal row. If a pruning cutoff covers these, it also covers all older ones. */
+  /**
+   * The newest commits whose journal row is missing. Older ones need not be kept: if pruning explains these, it explains those
+   * too.
+   */
   #missing: Digests[] = [];
+  /** The commit whose journal rows are expected next. */
   #current: Digests | null = null;
+  /** The commit of the last ledger entry, as `<incarnation>/<sequence>`. */
   #commit = '';
+  /** True if any commit so far could not be verified, for example because it was pruned. */
   #hasGap = false;
   /** True if entries since the last digest are pruned or have no digest, so that rows without a digest are expected. */
   #isAfterGap = false;
+  /** True if entries of the last commit have been seen, but not yet its digest. */
   #isAwaitingDigest = false;
   #hasDigests = false;
   #length = 0;
@@ -73,9 +96,12 @@ export class JournalCheck {
     const commit = `${decoded?.incarnation}/${decoded?.commit}`;
     if (this.#current !== null) this.#endCommit();
     if (decoded === null || (commit !== this.#commit && this.#isAwaitingDigest)) this.#markGap();
-    if (decoded === null || decoded.commit === 0) return false; // commit 0 only declares a new key
+    // Commit 0 is not a real commit: its entry only declares a new signing key.
+    if (decoded === null || decoded.commit === 0) return false;
     [this.#commit, this.#isAwaitingDigest] = [commit, true];
+    // Reads an `erasure` entry, which explains why old commits are missing (a pruning) or why certain parts are.
     if (decoded.kind === 'erasure' && body !== null) this.#applyErasure(body, index);
+    // A digest entry has the kind `checkpoint`, and names itself as its cause.
     const digests = decoded.kind === 'checkpoint' && decoded.causation === decoded.id ? parseBody(body) : {};
     if (typeof digests['journal'] !== 'string') return false;
     const { incarnation, commit: sequence, time } = decoded;
@@ -84,6 +110,7 @@ export class JournalCheck {
     return true;
   }
 
+  /** Whether this journal row should be passed to `row` before the next ledger entry. */
   isDue(row: Position): boolean {
     return this.#current === null || comparePositions(row, this.#current) <= 0;
   }
@@ -94,6 +121,7 @@ export class JournalCheck {
     if (this.#isAwaitingDigest) this.#markGap();
   }
 
+  /** Checks a journal row against its digest, and remembers its writes. Rows with sequence 0 are not commits. */
   row(row: JournalRow): void {
     if (row.sequence === 0) return;
     const digests = this.#current;
@@ -120,7 +148,7 @@ export class JournalCheck {
       }
   }
 
-  /** Checks a current record, whose value must be decrypted. */
+  /** Checks a current record against its last journaled write. The caller must have decrypted the value. */
   record(record: StoredWrite): void {
     const name = recordName(record);
     const written = this.#written.get(name);
@@ -148,6 +176,7 @@ export class JournalCheck {
     for (const blob of recordBlobRefs(write.value)) this.blobs.set(blob.sha256, { ...blob, index });
   }
 
+  /** Finishes the current commit. If its row was not found, that leaves a gap in the history. */
   #endCommit(): void {
     const digests = this.#current!;
     this.#current = null;
@@ -181,7 +210,8 @@ export class JournalCheck {
 }
 
 /**
- * Returns the blobs in the fields where a flow's record stores a payload. User data that only resembles a reference is ignored.
+ * Returns the references to blobs in a record of the flow actor. Only the fields that store a payload are examined, so user data
+ * that merely resembles a reference is ignored.
  */
 export function recordBlobRefs(text: string): BlobRef[] {
   if (!text.includes(`"${BLOB_FIELD}":`)) return [];

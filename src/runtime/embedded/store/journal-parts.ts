@@ -13,7 +13,10 @@ const SALT_CHARS = 24;
 /** Takes the place of an erased write, so that the others keep their indexes. */
 const ERASED_WRITE: RecordWrite = { room: '', table: '', key: '', version: 0, value: null };
 
-/** The content of a part. An input that contains a list has one part for itself, without the list, and one for each element. */
+/**
+ * The content of a part. Some inputs contain a list whose elements concern different messages. Such an input becomes one part
+ * without the list, followed by one part for each element, so that elements can be erased separately.
+ */
 export type JournalPartContent =
   | { readonly input: JournalInput; readonly hasList: boolean }
   | { readonly element: Readonly<Record<string, unknown>> }
@@ -28,17 +31,24 @@ export interface Part {
   readonly leaf: string;
 }
 
-/** The erased parts as a ledger entry lists them: for each journal row, its position followed by the indexes of its parts. */
+/**
+ * The erased parts as a ledger entry lists them. Each item identifies a journal row (`kind` is its `class` column), followed by
+ * the indexes of the erased parts within that row.
+ */
 export type ErasedParts = readonly (readonly [incarnation: number, sequence: number, kind: number, ...parts: number[]])[];
 
 type List = readonly Readonly<Record<string, unknown>>[];
 
-/** Returns the `inputs` text of a new journal row, and the row's digest. */
+/**
+ * Returns the JSON for the `inputs` column of a new journal row, and the row's digest. The JSON includes a random seed, from
+ * which the salts of all parts are derived.
+ */
 export function digestedRow(
   { inputs, ...fields }: Inputs,
   writes: readonly RecordWrite[],
 ): { readonly text: string; readonly digest: string } {
   const texts: string[] = [];
+  // Each value is serialized only once, and the text is used both for its part and for the stored input.
   const stored = inputs.map((input) => {
     const list = embeddedList(input);
     const head = JSON.stringify(list === null ? input : withList(input, []));
@@ -88,8 +98,9 @@ export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part
 }
 
 /**
- * Returns the row without the parts at these positions. The salt seed is replaced by the salts of the remaining parts, so that
- * erased content cannot be confirmed by guessing. `inputs` is unencrypted in both the argument and the result.
+ * Returns the row with the parts at these positions erased, keeping only their leaves. An input that contains a list is never
+ * erased itself, only its elements are. The seed is replaced by the salts of the remaining parts, so that nobody can confirm a
+ * guess at the erased content by hashing it. The row's `inputs` is unencrypted in both the argument and the result.
  */
 export function withoutParts(row: JournalRow, positions: readonly number[], cipher?: StoreCipher | null): JournalRow {
   const { seed: _, ...fields } = parseInputs(row);
@@ -120,8 +131,9 @@ export function digestOfLeaves(leaves: readonly string[]): string {
 }
 
 /**
- * Returns the id, also used as the causation, of the entry with a commit's digest, so that the history index can find it. The `e`
- * puts it beyond any id that a host's counter reaches.
+ * Returns the id of the ledger entry that has a commit's digest. The entry also uses the id as its causation id, because the
+ * history index finds entries by causation. Ordinary ids end in a counter, and the hexadecimal digit `e` puts this id beyond any
+ * value that the counter reaches.
  */
 export function digestId(host: string, incarnation: number, sequence: number): string {
   return `${host}${incarnation.toString(16).padStart(8, '0')}e${sequence.toString(16).padStart(11, '0')}`;
@@ -143,7 +155,10 @@ function deriveSalts(seed: string, count: number): (index: number) => string {
   return (index) => all.slice(index * SALT_CHARS, (index + 1) * SALT_CHARS);
 }
 
-/** Returns the list in an input that concerns several messages, or null for any other input. */
+/**
+ * Returns the list in an input that concerns several messages, with the name of its field, or null for any other input. The lists
+ * are requests from running handlers, records read from disk, and transfers from another partition.
+ */
 function embeddedList({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
   if (input.kind === 'local') return { name: 'requests', elements: input.requests as unknown as List };
   if (input.kind === 'records') return { name: 'records', elements: input.records as unknown as List };
@@ -151,6 +166,7 @@ function embeddedList({ input }: JournalInput): { readonly name: string; readonl
   return { name: 'transfers', elements: (input.envelope.data as { readonly transfers: List }).transfers };
 }
 
+/** Returns the input with its embedded list replaced by `elements`. */
 function withList(one: JournalInput, elements: List): JournalInput {
   const { input } = one;
   const list = { [embeddedList(one)!.name]: elements };

@@ -1,6 +1,6 @@
 /**
- * Reads the rows of a store's journal (the inputs and writes of each commit) in order: first those in archive blocks, then the
- * recent ones in the `journal` table.
+ * Reads the rows of a store's journal in order: first the older rows, from compressed blocks in the `archive` table, and then the
+ * recent rows from the `journal` table.
  */
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
@@ -8,12 +8,16 @@ import type { JournalInput } from '../../../core/ports/index.ts';
 import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 import { decryptTextFromStore } from './encryption.ts';
 
-/** Sequence 0 describes the opening of the store. Class 0 is kept, and classes 1 and 2 are dropped beyond a size limit. */
+/**
+ * A row of the journal. `sequence` numbers the commits of an incarnation from 1, and a row with sequence 0 describes the opening
+ * of the store. Rows of `class` 0 are kept. Classes 1 and 2 form the journal's window, whose oldest rows are dropped beyond a
+ * size limit.
+ */
 export interface JournalRow {
   readonly incarnation: number;
   readonly sequence: number;
   readonly class: number;
-  /** JSON. */
+  /** JSON of the type `Inputs`, as UTF-8. */
   readonly inputs: Uint8Array;
   readonly writes: Uint8Array;
 }
@@ -23,10 +27,13 @@ export interface Inputs {
   readonly inputs: readonly (JournalInput & { readonly n: number })[];
   /** How many inputs of each kind were not journaled since the previous commit. */
   readonly skipped?: Readonly<Record<string, number>> | undefined;
-  /** For a row whose digest is in the ledger: the time of that entry, and the seed of its parts' salts. */
+  /** Set if the ledger has a digest of this row: the time of that ledger entry. */
   readonly at?: number;
+  /** The digest covers a salted hash of each input and write (the row's parts). The salts are derived from this seed. */
   readonly seed?: string;
-  /** After an erasure: the salts of the remaining parts, and the positions and hashes of the others. */
+  /**
+   * These replace `seed` after an erasure: the salts of the remaining parts, and the positions and hashes of the erased parts.
+   */
   readonly salts?: readonly string[];
   readonly erased?: readonly (readonly [position: number, leaf: string])[];
 }
@@ -51,7 +58,10 @@ export function* journalRows(database: DatabaseSync): Generator<JournalRow> {
   yield* recentRows(database, START);
 }
 
-/** Returns the rows of a journal block and the window block that was created with it. */
+/**
+ * Returns the rows of one archived group: a block of class 0 rows (`kind` 1) and the block of window rows (`kind` 2) for the same
+ * commits. The `first` column of both has the group's number.
+ */
 export function groupRows(database: DatabaseSync, group: number): readonly JournalRow[] {
   return database
     .prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ? ORDER BY kind')
@@ -83,7 +93,10 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
     yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
 }
 
-/** Layout 3 kept long results in a separate table, and referred to them in this form. */
+/**
+ * Version 3 of the schema kept long activity results in the `result` table, and referred to them by hash in this form.
+ * `recentRows` replaces each such reference with the result.
+ */
 const RESULT_REFERENCE = /"outcome":\{"status":"done","value":null,"result":"([0-9a-f]{64})"\}/g;
 
 export function hasResults(database: DatabaseSync): boolean {

@@ -1,6 +1,7 @@
 /**
- * Avoids journaling a step's result twice. If the same commit writes a request's `value` into a record, the request is journaled
- * with `valueIn`, the index of that write, and the value is restored when the journal is read.
+ * Avoids journaling a step's result twice. A handler sends the result to its actor as a request with a `value`, and the same
+ * commit usually writes that value into a record. In that case the request is journaled with `valueIn`, the index of that write,
+ * instead of the value. The value is restored when the journal is read.
  */
 import type { JournalInput, LocalRequest, RecordWrite } from '../../../core/ports/index.ts';
 
@@ -14,7 +15,7 @@ export function withValueReferences<T extends JournalInput>(inputs: readonly T[]
   let next = 0; // records are written in the order of their requests
   const referring = (request: JournaledRequest): JournaledRequest => {
     if (typeof request.value !== 'string') return request;
-    // In canonical JSON this can only be the record's last field.
+    // Records are canonical JSON with sorted keys. A match at the very end can only be the record's own `value` field.
     const ending = `,"value":${JSON.stringify(request.value)}}`;
     for (let index = next; index < writes.length; index++) {
       const { key, value } = writes[index]!;

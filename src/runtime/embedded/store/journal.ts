@@ -1,7 +1,9 @@
 /**
- * The journal: the inputs that a host's actors received, stored with the commit of their effects so that they can be replayed. An
- * input is either kept in full or in the window, which is dropped beyond a size limit. The journal is read back as one "life" per
- * incarnation (one opening of the store), with a list of the gaps that dropping or pruning left.
+ * The journal: the inputs that a host's actors received, stored with the commit of their effects so that they can be replayed.
+ *
+ * Each input has a class. `full` inputs are kept until they are pruned. `window` inputs go to the journal's window, whose oldest
+ * part is dropped beyond a size limit. `none` inputs are only counted. The journal is read back one incarnation at a time, each
+ * with a list of the gaps that dropping or pruning left.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { assert, type Id } from '../../../core/kernel/index.ts';
@@ -26,19 +28,23 @@ import { withSnapshot } from './reading.ts';
 
 const PENDING_MAX = 4096; // inputs that have not led to a commit; the size of a full inbox
 const RECORDS_BYTES_MAX = 64 * 1024 * 1024; // larger initial state is not copied, and is reported as a gap
-const RESTORED_INCARNATION_MIN = 1e9; // a restore sets the incarnation to the Unix time in seconds, without an opening
+// Restoring a backup sets the incarnation to the Unix time in seconds, and journals no opening for it.
+const RESTORED_INCARNATION_MIN = 1e9;
 
-/** The row with sequence 0: an incarnation's initial records, or the commit up to which its window was dropped. */
+/** The content of the journal rows with sequence 0, which describe the opening of an incarnation rather than a commit. */
 interface Opening {
-  /** The initial records are those that the named incarnation left after the named commit. */
+  /** Set instead of `records` if the initial records are those that an earlier incarnation left after this commit. */
   readonly follows?: readonly [incarnation: number, sequence: number];
   readonly records?: readonly StoredWrite[];
+  /** Set if the initial records were too large to copy: the bytes counted before giving up. */
   readonly tooMany?: number;
+  /** The last commit whose window inputs were dropped. */
   readonly droppedTo?: number;
 }
 
 /**
- * The realm of fleets and flows, whose ledgers contain digests of their journals. A run's ledger covers its records differently.
+ * The realm of fleets and flows. For every commit in this realm, the ledger gets an entry with a digest (hash) of the commit's
+ * journal rows. A run's ledger covers its records differently.
  */
 export const DIGESTED_REALM = 'flow';
 
@@ -51,6 +57,7 @@ export function isOutgoing({ table, value }: RecordWrite): boolean {
 export class PendingInputs {
   #full: Inputs['inputs'][number][] = [];
   #window: Inputs['inputs'][number][] = [];
+  /** The number of inputs that were not journaled, by message type or kind of input. */
   #skipped: Record<string, number> = {};
   #n = 0;
 
@@ -64,7 +71,10 @@ export class PendingInputs {
     (keep === 'full' ? this.#full : this.#window).push({ n: (this.#n += 1), ...input });
   }
 
-  /** Returns and clears the journal text for the next commit. A commit without inputs is still journaled for its writes. */
+  /**
+   * Returns the JSON for the next commit's `full` and `window` rows, and clears the pending inputs. A value that also appears in
+   * `writes` is stored as a reference to it. A commit without inputs is still journaled for its writes.
+   */
   take(writes: readonly RecordWrite[] = []): JournalTexts {
     const skipped = Object.keys(this.#skipped).length === 0 ? undefined : this.#skipped;
     const onlyWindow = this.#full.length === 0 && (this.#window.length > 0 || skipped !== undefined);
@@ -155,6 +165,7 @@ export function groupByIncarnation(rows: Iterable<JournalRow>, pruned: number): 
   return read;
 }
 
+/** Collects the journal rows of one incarnation, and assembles them into its initial records, commits and gaps. */
 class IncarnationJournal {
   readonly #incarnation: number;
   readonly #commits: { sequence: number; inputs: Inputs['inputs'][number][]; writes: RecordWrite[] }[] = [];
@@ -209,7 +220,10 @@ class IncarnationJournal {
   }
 }
 
-/** Reconstructs the records at the end of an incarnation. Returns null unless the journal has all of its writes. */
+/**
+ * Reconstructs the records at the end of an incarnation, by applying its writes to its initial records. Returns null unless the
+ * journal has all of its commits up to `sequence`.
+ */
 function recordsLeftBy(
   life: JournaledIncarnation | undefined,
   [incarnation, sequence]: NonNullable<Opening['follows']>,

@@ -5,6 +5,10 @@
  *
  * The file alone cannot reveal a history that was rewritten with the host's own key, or a tail that was removed together with its
  * checkpoints. The machine's witness, or a checkpoint saved elsewhere, reveals both.
+ *
+ * An entry has a binary header (see `core/protocol/ledger.ts`) and a body, and its leaf is the hash of both. A note is the signed
+ * text of a checkpoint, and its origin is the line that identifies the ledger. A store's layout is its schema version. Layout 1
+ * has a hash chain instead of a Merkle tree.
  */
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
@@ -42,8 +46,13 @@ export interface LedgerFinding {
   /** The index in the ledger. The entries before it are intact. */
   readonly index: number;
   /**
-   * `checkpoint` means that a checkpoint was altered or belongs to another ledger, and `membership` that a key was never
-   * admitted. `unnamed` means that the saved checkpoint does not cover this ledger, which is no evidence of damage.
+   * The kind of problem. Among them:
+   *
+   * - `foreign`: an entry or the whole ledger belongs to another host.
+   * - `checkpoint`: a checkpoint was altered or belongs to another ledger.
+   * - `membership`: a key was never admitted.
+   * - `unnamed`: the saved checkpoint does not cover this ledger, which is no evidence of damage.
+   * - `record`, `blob`: a fleet's stored data does not match the ledger.
    */
   readonly problem:
     | 'changed'
@@ -60,6 +69,7 @@ export interface LedgerFinding {
 }
 
 export interface LedgerVerdict {
+  /** True if no problem was found. */
   readonly sound: boolean;
   readonly entries: number;
   /** The number of entries whose body was erased by a later entry. Their position and hash are still verified. */
@@ -87,7 +97,10 @@ export interface LedgerVerdict {
 export interface VerifyOptions {
   /** Public keys, one per line. Default: those stored beside the store. */
   readonly keys?: string;
-  /** Signed checkpoints saved elsewhere, possibly of several ledgers. This ledger must extend its own. */
+  /**
+   * The text of signed checkpoints saved elsewhere, possibly of several ledgers. This ledger must extend the one that was saved
+   * for it.
+   */
   readonly against?: string;
   /** Path of the witness's database. */
   readonly witness?: string;
@@ -95,6 +108,7 @@ export interface VerifyOptions {
   readonly name?: string;
 }
 
+/** Verification needs only hashes and signatures, so the function for authenticating network sessions is never called. */
 const primitives = nodeCrypto(() => {
   throw new Error('a ledger has no session codes');
 });
@@ -105,6 +119,7 @@ export type ReportFinding = (index: number, problem: LedgerFinding['problem'], d
 /** The checks that need only the entries in order, independent of where they are stored. */
 export class EntryCheck {
   readonly #findings: LedgerFinding[] = [];
+  /** Reports a finding. */
   readonly find: ReportFinding = (index, problem, detail) => {
     if (this.#findings.length < FINDINGS_MAX) this.#findings.push({ index, problem, detail: `entry ${index}: ${detail}` });
   };
@@ -118,6 +133,7 @@ export class EntryCheck {
     return this.#order.length;
   }
 
+  /** The Merkle tree of the entries so far. */
   get range(): MerkleRange {
     return this.#tree.range;
   }
@@ -134,6 +150,7 @@ export class EntryCheck {
     const defect = row.pruned ? null : findEntryDefect(row);
     if (defect !== null) this.find(row.index, 'changed', defect);
     this.#tree.next(row, defect === null);
+    // Byte 1 of a header is the entry's kind, and its time starts at byte 16.
     if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
       const refused = this.#members.next(row.body, Number(asDataView(row.header).getBigUint64(16)));
       if (refused !== null) this.find(row.index, 'membership', refused);
@@ -195,6 +212,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
       signed: checkpoints.signed,
       witnessed: notes.witnessed,
     };
+    // Only the ledgers of fleets and flows contain digests of their journal, and only since layout 4.
     const hasDigests = owner?.realm === DIGESTED_REALM && readStoreLayout(database, path) >= 4;
     return verdict.sound && hasDigests ? withJournal(verdict, checkJournal(database, path)) : verdict;
   });
@@ -206,6 +224,7 @@ export function withJournal<V extends Pick<LedgerVerdict, 'sound' | 'findings' |
   return { ...verdict, journal, sound: check.findings.length === 0, findings: check.findings.slice(0, FINDINGS_MAX) };
 }
 
+/** Checks the journal against the digests in the ledger, the records against the journal, and the blobs against their hashes. */
 function checkJournal(database: DatabaseSync, path: string): JournalCheck {
   const check = new JournalCheck();
   const rows = journalRows(database);
@@ -234,7 +253,10 @@ function checkJournal(database: DatabaseSync, path: string): JournalCheck {
   return check;
 }
 
-/** Checks one entry for internal consistency. Returns a description of the problem, or null. */
+/**
+ * Checks one entry for internal consistency. Returns a description of the problem, or null. `misfit` is a defect that was already
+ * found in the table row that stores the entry.
+ */
 export function findEntryDefect({
   realm,
   host,
@@ -295,6 +317,7 @@ class CheckpointNotesCheck {
   readonly #report: ReportFinding;
   readonly #keys: readonly NoteKey[];
   readonly #origin: string | null;
+  /** The validly signed checkpoints, whose roots `CheckpointCheck` then compares with the entries. */
   readonly due: DueCheckpoint[] = [];
   readonly #sizes = new Set<number>();
   readonly #layout: number;
@@ -317,6 +340,8 @@ class CheckpointNotesCheck {
     if (this.#layout > 1) {
       const rows = database.prepare('SELECT size, note FROM checkpoint ORDER BY size').all();
       for (const { size, note } of rows as unknown as readonly { size: number; note: string }[])
+        // Verifies a note's signature, origin and size, and adds it to `due`. `size` is the size under which the store has filed
+        // it, or null for a note from elsewhere. Returns null after reporting a problem.
         this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
     }
     if (against !== undefined) this.#addSavedCheckpoint(splitNotes(against));
@@ -346,7 +371,7 @@ class CheckpointNotesCheck {
         this.#report(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
       else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
-      // The witness first saw it during this check.
+      // The witness may have countersigned this ledger for the first time since it was read, so read it again.
       if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return;
       this.#report(0, 'dropped', `the ledger was countersigned, but ${path} has no record of it: restore that file`);
     }
@@ -376,6 +401,10 @@ class CheckpointNotesCheck {
     return null;
   }
 
+  /**
+   * Reports missing checkpoints. One is due at every `CHECKPOINT_EVERY` entries, and at the end if the host closed the store
+   * (which clears `instance`).
+   */
   finish(length: number, owner: HostRow | undefined): void {
     if (this.#layout < 2 || owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)

@@ -27,6 +27,7 @@ export interface LedgerPage {
   readonly lines: readonly LedgerLine[];
 }
 
+/** Maps the kind number in byte 1 of an entry's header to its name. */
 const NAMES = new Map<number, LedgerKind>(Object.entries(LEDGER_KINDS).map(([name, number]) => [number, name as LedgerKind]));
 /** Throws `StoreError` when the file cannot be read at all. */
 export function readLedger(path: string, linesMax: number): LedgerPage {
@@ -45,7 +46,10 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
   });
 }
 
-/** Returns the body of the latest ledger entry that recorded this dead letter, or null if there is none. Throws `StoreError`. */
+/**
+ * Returns the body of the latest ledger entry that recorded the dead letter with the key `letter`, or null if there is none. Only
+ * entries with a `sha256` field count. Throws `StoreError`.
+ */
 export function readDeadLetterEntry(path: string, letter: string): LedgerLine['body'] {
   return withSnapshot(path, (database) => {
     const lines = entriesMentioning(database, letterKey(letter)).flatMap(toLedgerLine);

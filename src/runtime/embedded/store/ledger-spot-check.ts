@@ -13,7 +13,9 @@ import { latestCheckpointCovering } from './proof.ts';
 import { SEGMENT_ENTRIES_MAX, Segments } from './segment.ts';
 
 /**
- * Returns a description of each problem. Entries that no checkpoint covers yet are checked against the root of the last commit.
+ * Checks the entries at `indexes` against the newest signed checkpoint, and returns a description of each problem. Entries that
+ * no checkpoint covers yet are checked against the root of the last commit. A store with schema version 1 has no proofs, so it is
+ * verified in full.
  */
 export function checkEntries(database: DatabaseSync, path: string, indexes: readonly number[]): readonly string[] {
   if (readStoreLayout(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
@@ -21,13 +23,15 @@ export function checkEntries(database: DatabaseSync, path: string, indexes: read
   const newest = latestCheckpointCovering(database, owner, 0);
   const opened = newest === null ? null : openNote(newest.note, readKeys(readPublicKeyFile(path)), verifySignature, sha256);
   if (opened?.ok === false) return [`the checkpoint at ${newest!.size}: ${opened.detail}`];
+  // `Segments` reads the stored ledger. Its `place` returns an entry's leaf and Merkle nodes, which exist even after pruning.
   const segments = new Segments(database, owner);
   const nodes = ledgerNodes((index) => segments.place(index) ?? { leaf: new Uint8Array(32), nodes: new Uint8Array(0) });
   let read: readonly LedgerEntry[] = [];
   const checkEntry = (index: number): string | null => {
     if (!read.some((one) => one.index === index)) read = segments.entries(index, SEGMENT_ENTRIES_MAX);
     const entry = read.find((one) => one.index === index);
-    if (entry === undefined) return segments.place(index) === null ? 'is missing' : null; // pruned meanwhile
+    // If its hash remains, it was pruned meanwhile.
+    if (entry === undefined) return segments.place(index) === null ? 'is missing' : null;
     const defect = findEntryDefect({ ...entry, realm: owner.realm, host: owner.host, misfit: null });
     if (defect !== null) return defect;
     const isSigned = opened !== null && index < opened.checkpoint.size;

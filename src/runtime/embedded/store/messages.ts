@@ -1,4 +1,7 @@
-/** The messages between a store on the main thread and its commit thread. */
+/**
+ * The messages between a SQLite store on the main thread and the worker thread that writes its commits. `call` is a request id,
+ * which the reply repeats.
+ */
 import type { LedgerEntry, StoreError, StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 
@@ -28,6 +31,7 @@ export interface WitnessPlace {
 
 export type ToCommitThread =
   | {
+      /** A group of commits, packed into the first `length` bytes of `buffer`. `first` and `last` are their sequence numbers. */
       readonly kind: 'commit';
       readonly buffer: ArrayBuffer;
       readonly length: number;

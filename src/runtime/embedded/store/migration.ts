@@ -1,7 +1,7 @@
 /**
- * Migrates a store from layout 1, whose ledger is a hash chain with one row per entry, to layout 2, whose ledger is a Merkle log
- * stored in segments. The chain is verified along the way, because a tampered ledger would otherwise get a valid signature.
- * Headers, bodies and leaves are unchanged.
+ * Migrates a store from schema version 1 to 2. In version 1 the ledger is a hash chain with one row per entry. In version 2 it is
+ * a Merkle log, stored in segments (rows of consecutive entries). The chain is verified along the way, because a tampered ledger
+ * would otherwise get a valid signature. Headers, bodies and leaves are unchanged.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { equalBytes } from '../../../core/kernel/index.ts';
@@ -32,7 +32,7 @@ export function migrateLedger(
   const end = database.prepare('SELECT realm, host, ledger_length, ledger_chain FROM host').get() as unknown as
     | LedgerTail
     | undefined;
-  const owner = end ?? { realm: '', host: '' }; // never opened, so it has no entries either
+  const owner = end ?? { realm: '', host: '' }; // a store without a host row was never opened, so it has no entries either
   const range = new MerkleRange(sha256);
   const segment = new SegmentWriter(database, owner, { ...log, range });
   let chain = LEDGER_CHAIN_START;

@@ -24,7 +24,8 @@ const SHORT_NAME_CHARS = 32;
 const FIRST_BYTES = 64 * 1024;
 
 /**
- * The inputs that led to a commit, as JSON. `full` is kept, and `window` is dropped beyond a size limit. Null if there are none.
+ * The inputs that led to a commit, as JSON. The `full` inputs are permanent, and the `window` inputs are dropped beyond a size
+ * limit. Each is null if it has no journal row.
  */
 export interface JournalTexts {
   readonly full: string | null;
@@ -41,12 +42,13 @@ export function ledgerWriter(
   return new LedgerWriter({ incarnation, host, realmHash: sha256(Buffer.from(realm)) });
 }
 
-/** The position at which the ledger continues. */
+/** Where the ledger continues: the writer of its entry headers, and its length, which `Packet` advances as it packs entries. */
 export interface LedgerEnd {
   readonly writer: LedgerWriter;
   length: number;
 }
 
+/** A reused buffer for the id and the causation id of the entry being packed, 16 bytes each. */
 const ids = Buffer.alloc(32);
 
 /** Packs commits into one growing buffer. `buffer` may be a recycled one that the commit thread returned. */
@@ -99,6 +101,7 @@ export class Packet {
     this.#at = this.#addEntries(commit, at);
   }
 
+  /** Packs a commit's ledger entries at the offset `from`, and returns the offset after them. */
   #addEntries({ entries, sequence }: Commit, from: number): number {
     const { writer, length: first } = this.#ledger;
     const bytes = this.#bytes;
@@ -121,6 +124,7 @@ export class Packet {
     return at;
   }
 
+  /** Grows the buffer, if necessary, so that the commit fits even in the worst case. */
   #reserve(commit: Commit, { full, window }: JournalTexts): void {
     let bytesMax = COMMIT_BYTES + ((full?.length ?? 0) + (window?.length ?? 0)) * UTF8_BYTES_MAX;
     for (const { room, table, key, value } of commit.writes) {
@@ -137,7 +141,7 @@ export class Packet {
   }
 }
 
-/** Returns the number of bytes. A loop copies short ASCII text faster than a call into the runtime. */
+/** Writes a name as UTF-8, and returns the number of bytes. For short ASCII text, a loop is faster than `Buffer.write`. */
 function writeName(bytes: Buffer, name: string, at: number): number {
   if (name.length > SHORT_NAME_CHARS) return bytes.write(name, at);
   for (let i = 0; i < name.length; i++) {
@@ -157,7 +161,7 @@ function isWellFormed(text: string): boolean {
   return !/\p{Surrogate}/u.test(text);
 }
 
-/** Views into the packet, valid only until its buffer is returned to the main thread. */
+/** A record write whose fields are views into the packet, valid only until its buffer is returned to the main thread. */
 export interface PackedWrite {
   readonly version: number;
   readonly room: Uint8Array;
@@ -169,7 +173,10 @@ export interface PackedWrite {
 export interface Unpacked {
   readonly onWrite: (write: PackedWrite) => void;
   readonly onEntries: (entries: EntryBlock) => void;
-  /** Called after the writes of a commit that has journaled inputs. `commit` counts from 0, and `writes` is in packed form. */
+  /**
+   * Called after the writes of a commit that has journaled inputs. `commit` is its position in the packet, from 0. `writes` is
+   * still in packed form.
+   */
   readonly onJournal: (commit: number, full: Uint8Array | null, window: Uint8Array | null, writes: Uint8Array) => void;
 }
 
@@ -177,7 +184,8 @@ export interface Unpacked {
 export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries, onJournal }: Unpacked): void {
   const bytes = Buffer.from(buffer, 0, length);
   let at = 0;
-  const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size); // half the cost of a Buffer
+  // A plain view costs half as much as a Buffer.
+  const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size);
   for (let commit = 0; at < length; commit++) {
     const writes = bytes.readUInt32LE(at);
     const entries = bytes.readUInt32LE(at + 4);
@@ -253,7 +261,7 @@ function decodeWrite(bytes: Buffer, from: number): readonly [PackedWrite, end: n
   const { buffer, byteOffset } = bytes;
   const slice = (size: number): Uint8Array => {
     if (at + size > bytes.length) throw new RangeError('a packed write is longer than the data that holds it');
-    return new Uint8Array(buffer, byteOffset + (at += size) - size, size); // half the cost of a Buffer
+    return new Uint8Array(buffer, byteOffset + (at += size) - size, size); // a plain view costs half as much as a Buffer
   };
   const value = bytes.readUInt32LE(from + 16);
   const write = {

@@ -1,6 +1,10 @@
 /**
- * One host's data in a store file, accessed synchronously by the commit thread. It takes ownership of the file, writes each group
- * of commits as one transaction, appends to the ledger, signs checkpoints, has the witness countersign them, and serves reads.
+ * One host's open store file, accessed synchronously by the worker thread that writes its commits. A `Partition` takes ownership
+ * of the file, writes each group of commits as one transaction, appends to the ledger, signs checkpoints, has the witness
+ * countersign them, and serves reads.
+ *
+ * "Checkpoint" means a signed ledger checkpoint, whose text is called a note, except where a comment mentions SQLite's
+ * write-ahead log.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -41,11 +45,14 @@ export class Partition {
   readonly #database: DatabaseSync;
   readonly #statements: ReturnType<typeof prepare>;
   readonly #reader: RecordReader;
+  /** Reads the ledger, which is stored in segments (rows of consecutive entries). `#segment` appends to it. */
   readonly #segments: Segments;
   readonly #segment: SegmentWriter;
   readonly #signer: NoteSigner;
+  /** The ledger's size and Merkle root, with the state needed to append to the tree. */
   readonly #range: MerkleRange;
   readonly #log: WriteAheadLog;
+  /** Compresses and prunes old ledger and journal rows. */
   readonly #history: HistoryKeeper;
   readonly incarnation: number;
   #failed = false;
@@ -53,8 +60,8 @@ export class Partition {
   #signedAt = 0;
   #witness: WitnessFile | null = null;
   /**
-   * The ledger size that the witness last countersigned. `passing` is true if the next countersigned checkpoint replaces that
-   * one.
+   * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored for that size is temporary,
+   * and is deleted once a newer one is countersigned. Checkpoints at multiples of `CHECKPOINT_EVERY` are permanent.
    */
   #witnessed: { readonly size: number; readonly passing: boolean } = { size: 0, passing: false };
 
@@ -70,6 +77,7 @@ export class Partition {
       this.#database = database;
       if (data.erases) database.exec('PRAGMA secure_delete = ON');
       database.exec('BEGIN IMMEDIATE');
+      // Migrating an old ledger yields checkpoints, which are signed below once the key is loaded.
       const unsigned: { readonly size: number; readonly root: Uint8Array }[] = [];
       const reached = (range: MerkleRange): void => void unsigned.push({ size: range.size, root: range.root() });
       prepareTables(database, data.path, (older) => migrateLedger(older, data.path, { every: CHECKPOINT_EVERY, reached }));
@@ -103,6 +111,7 @@ export class Partition {
     }
   }
 
+  /** Records this process as the file's owner under the next incarnation. Returns the host row as it was before. */
   #takeOwnership(database: DatabaseSync): HostRow {
     const { path, realm, host, owner, instance } = this.#data;
     const rows = database.prepare('SELECT * FROM host').all() as unknown as readonly HostRow[];
@@ -122,7 +131,8 @@ export class Partition {
       ledger_length: 0,
       ledger_root: emptyMerkleRoot(sha256),
     };
-    // Our own pid can only be left from an earlier opening, because `SqliteStore` never opens a file twice at once.
+    // If the row has this process's pid, it is left from an earlier opening, because `SqliteStore` never opens a file twice at
+    // once.
     if (row.pid !== null && row.pid !== owner.pid && isAlive({ pid: row.pid, started: row.started! })) {
       throw new StoreError('busy', `${path} is in use by process ${row.pid}: wait until it ends or stop it, then try again`);
     }
@@ -175,7 +185,7 @@ export class Partition {
     const { realm, host } = this.#data;
     const body = Buffer.from(JSON.stringify({ checkpoints: noteKey(this.#signer, sha256) } satisfies KeyFact));
     const ids = Buffer.alloc(32);
-    // Beyond any id that a host's counter reaches.
+    // The entry's id ends in the highest counter value, which the ids that a host generates never reach.
     ids.write(`${host}${this.incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}`, 'hex');
     const fact = { kind: LEDGER_KINDS.membership, time: Date.now(), ids, index: this.#range.size, commit: 0 };
     this.#segment.append(ledgerWriter(this.#data, this.incarnation).write(fact, body.length), body);
@@ -208,8 +218,8 @@ export class Partition {
   }
 
   /**
-   * Writes a group of commits as one transaction, durable after the next `sync`. On error it rolls back, and the partition fails
-   * for good.
+   * Writes a group of commits as one transaction, which is durable after the next `sync`. The commits are packed in `buffer`, and
+   * have the sequence numbers `first` to `last`. On an error it rolls back, and the partition fails for good.
    */
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
@@ -226,6 +236,8 @@ export class Partition {
             put.run(realm, host, write.room, write.table, write.key, write.version, encryptTextForStore(database, write.value));
         },
         onEntries: (entries) => this.#append(entries),
+        // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and class 1 for those that are
+        // dropped beyond a size limit (`window`).
         onJournal: (commit, full, window, writes) => {
           if (full !== null)
             journal.run(
@@ -252,6 +264,7 @@ export class Partition {
       });
       this.#segment.flush();
       const { size } = this.#range;
+      // This updates the host row only if it still names this opening as the owner.
       const { changes } = advance.run(last, Date.now(), size, this.#range.root(), realm, host, this.incarnation, instance);
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
       end.run();
@@ -287,7 +300,7 @@ export class Partition {
     }
   }
 
-  /** Erases entry bodies by overwriting them, inside a transaction. The write-ahead log keeps a copy until it is checkpointed. */
+  /** Erases entry bodies by overwriting them, inside a transaction. SQLite's write-ahead log keeps a copy until it is emptied. */
   #erase(indexes: readonly number[]): void {
     this.#segment.flush();
     this.#database.exec('PRAGMA secure_delete = ON');
@@ -345,7 +358,7 @@ export class Partition {
     return this.#segments.entries(index, max);
   }
 
-  /** Checkpoints and truncates the write-ahead log, which until then still contains deleted data. */
+  /** Merges the write-ahead log into the database file and truncates it. Until then, the log still contains deleted data. */
   truncateWal(): readonly [] {
     this.#log.empty();
     return [];
@@ -366,7 +379,7 @@ export class Partition {
       if (!this.#failed) {
         this.#database.exec('BEGIN IMMEDIATE');
         const { changes } = this.#statements.release.run(realm, host, instance);
-        // Entries that the witness has seen already have a checkpoint signed by both.
+        // If the witness has countersigned the current size, a checkpoint with both signatures is already stored.
         if (changes === 1 && this.#range.size > this.#witnessed.size) this.#sign(this.#range.size, this.#range.root());
         this.#database.exec('COMMIT');
         if (changes === 1) this.submitToWitness();

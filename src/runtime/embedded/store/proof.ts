@@ -16,6 +16,7 @@ import { sha256 } from '../crypto/sha256.ts';
 
 /** All bytes are in lower-case hexadecimal. */
 export interface EntryProof {
+  /** Identifies the ledger, as in its checkpoints. */
   readonly origin: string;
   readonly index: number;
   readonly header: string;
@@ -23,6 +24,7 @@ export interface EntryProof {
   /** Null if the body was erased. */
   readonly body: string | null;
   readonly leaf: string;
+  /** The number of entries in the Merkle tree whose root is `root`. */
   readonly size: number;
   readonly root: string;
   /** Sibling hashes, from the leaf upwards. */
@@ -46,6 +48,7 @@ export function proveEntry(path: string, index: number): EntryProof | null {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
     if (owner === undefined || readStoreLayout(database, path) < 2) return null;
     const { realm, host } = owner;
+    // `Segments` reads the stored ledger. Its `place` returns an entry's leaf and Merkle nodes, which exist even after pruning.
     const segments = new Segments(database, owner);
     const [entry] = segments.entries(index, 1);
     if (entry?.index !== index) {

@@ -1,6 +1,12 @@
 /**
- * Applies a pruning (deletion of old history) that the ledger has recorded, one archive block per transaction, and then returns
- * the free pages to the file system. Progress is stored, so the next opening finishes an interrupted pruning.
+ * Applies a pruning that the ledger has recorded. Old history is stored in compressed blocks in the `archive` table, of `kind` 0
+ * for the ledger and above 0 for the journal. A pruning has three phases, each in short transactions:
+ *
+ * 1. Rewrite the old blocks, one at a time. Journal rows are deleted, and ledger entries are reduced to their hashes.
+ * 2. Remove the pruned blocks from the index of history.
+ * 3. Return the free pages to the file system.
+ *
+ * Progress is stored in the `pruning` table, so the next opening of the store finishes an interrupted pruning.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
@@ -16,6 +22,7 @@ import { segmentEntries, toSegmentRow } from './segment.ts';
 const VACUUM_PAGES = 512;
 const STEP_BYTES = VACUUM_PAGES * 4096;
 
+/** `first_at` is the earliest time in the block, and `live` is the number of its entries or rows that are not pruned. */
 interface BlockMetadata {
   readonly id: number;
   readonly kind: number;
@@ -26,8 +33,11 @@ interface BlockMetadata {
 export class Pruning {
   readonly #database: DatabaseSync;
   readonly #owner: Owner;
+  /** The cutoff time for journal rows. */
   readonly #before: number;
+  /** The indexes of the ledger entries to prune. */
   readonly #ranges: Ranges;
+  /** The ids of unfinished messages and dead letters, whose journal rows are kept. Null until they are needed. */
   #openKeys: ReadonlySet<string> | null = null;
   /** The last row of the history index that was cleaned, or null once all are done. */
   #indexRow: number | null = 0;
@@ -74,7 +84,10 @@ export class Pruning {
     return STEP_BYTES;
   }
 
-  /** Returns free pages to the file system, and false when none are left. A file created before layout 4 only reuses them. */
+  /**
+   * Returns a batch of free pages to the file system. The result is false once none are left. A file created before schema
+   * version 4 cannot shrink, and only reuses its free pages.
+   */
   #shrink(): boolean {
     const free = (): number => Number(this.#database.prepare('PRAGMA freelist_count').get()!['freelist_count']);
     const before = free();
@@ -90,6 +103,9 @@ export class Pruning {
     return 0;
   }
 
+  /**
+   * Rewrites a ledger block, whose rows each contain consecutive entries. Adjacent pruned rows are joined into one row of hashes.
+   */
   #pruneLedger({ id, live: before }: BlockMetadata): number {
     const rows: SegmentRow[] = [];
     let prunedRun: SegmentRow[] = [];

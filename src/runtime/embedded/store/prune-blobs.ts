@@ -24,9 +24,12 @@ export interface BlobSweep {
   readonly path: string;
   /** Blobs written or rewritten at or after this time are kept. */
   readonly before: number;
-  /** Blobs to remove even if they are newer than `before`, unless they were stored again after `since`. */
+  /**
+   * The hashes of blobs that belong to erased data. If unreferenced, they are removed even if they are newer than `before`,
+   * unless they were stored again after the time `since`.
+   */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
-  /** For a dry run: nothing is removed, and this pruning is assumed to have been applied. */
+  /** If set, this is a dry run: nothing is removed, and references in the history that this pruning would remove are ignored. */
   readonly assume: PruneRecord | null;
 }
 
@@ -35,6 +38,10 @@ export interface SweptBlobs {
   readonly bytes: number;
 }
 
+/**
+ * Deletes unreferenced blobs by mark and sweep. All old blobs start as candidates. A candidate is kept if the store mentions it,
+ * or if another kept blob does. Returns the number and total size of the deleted blobs.
+ */
 export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBlobs {
   const directory = join(dirname(path), 'blobs');
   const swept = { blobs: 0, bytes: 0 };
@@ -66,8 +73,8 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
     if (!isOld(name, file)) continue;
     const { size } = statSync(file);
     if (assume === null) {
-      // Rename, then check the time again. A host that stores the same bytes has either touched the file first or will write a
-      // new one.
+      // A running host may be storing the same bytes right now. So rename the file, and then check its time again. The host has
+      // either touched the file before the rename, which the check sees, or finds it missing and writes a new one.
       renameSync(file, file + DELETING_SUFFIX);
       if (!isOld(name, file + DELETING_SUFFIX)) {
         renameSync(file + DELETING_SUFFIX, file);
@@ -81,7 +88,10 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   return swept;
 }
 
-/** Returns every possible blob hash in a text. In packed writes, a hash may directly follow a key that ends in hex digits. */
+/**
+ * Returns every possible blob hash in a text. It takes both ends of a longer run of hex digits, because in the journal's binary
+ * form a hash may directly follow a record key that ends in hex digits.
+ */
 export function blobNamesIn(text: string): readonly string[] {
   return (text.match(/[0-9a-f]{64,}/g) ?? []).flatMap((run) => [run.slice(0, 64), run.slice(-64)]);
 }
@@ -98,6 +108,10 @@ function listBlobs(directory: string, files: readonly string[], repair: boolean)
   return [...names];
 }
 
+/**
+ * Yields the text of all records, journal rows and ledger bodies. If `assume` is set, it skips what that pruning would remove,
+ * which never includes the history of unfinished work (`openKeys`).
+ */
 function* referencingTexts(database: DatabaseSync, path: string, assume: PruneRecord | null): Generator<string> {
   for (const { key, value } of database.prepare('SELECT key, value FROM record').iterate()) yield* [String(value), String(key)];
   const open =

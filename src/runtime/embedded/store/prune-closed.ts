@@ -17,7 +17,10 @@ export interface ClosedStore {
   readonly commit: (writes: readonly RecordWrite[], entries: readonly AuditEntry[]) => Promise<void>;
 }
 
-/** Records a pruning and waits for it to finish. Rejects with `StoreError`, with code `busy` if the store is in use. */
+/**
+ * Appends the ledger entry that records a pruning, which makes the store apply it, and waits until that is done. Rejects with
+ * `StoreError`, with code `busy` if the store is in use.
+ */
 export function pruneClosed(path: string, witness: WitnessPlace, record: PruneRecord): Promise<void> {
   const entry = readLedgerLength(path);
   return withClosedStore(path, witness, async (closed) => {
@@ -32,6 +35,8 @@ export async function withClosedStore<T>(
   witness: WitnessPlace,
   use: (closed: ClosedStore) => Promise<T>,
 ): Promise<T> {
+  // Find out whether the host keeps a journal, so that the store is opened in the same mode. Archive blocks with `kind > 0`
+  // contain old journal rows.
   const { row, tables, isJournaled } = withSnapshot(path, (database) => ({
     row: database.prepare('SELECT * FROM host').get() as unknown as HostRow,
     tables: database.prepare('SELECT DISTINCT room, "table" FROM record').all(),
@@ -62,7 +67,7 @@ export async function withClosedStore<T>(
   }
 }
 
-/** Whether the file can shrink while its host runs. A file created before layout 4 cannot, until it is rebuilt. */
+/** Whether the file can shrink while its host runs. A file created before schema version 4 cannot, until it is rebuilt. */
 export function canShrink(path: string): boolean {
   return withSnapshot(path, (database) => database.prepare('PRAGMA auto_vacuum').get()!['auto_vacuum'] !== 0);
 }

@@ -5,7 +5,10 @@ import { asBuffer } from './history-blocks.ts';
 import { addEntryKeys } from './history-index.ts';
 import type { StoredEntry } from './segment.ts';
 
-/** Keeps the prune record small enough for one request to a running host. The shortest ranges wait for the next pruning. */
+/**
+ * The most ranges of entries that one pruning removes, so that its plan fits in one request to a running host. If there are more,
+ * the shortest ranges are left for the next pruning.
+ */
 const RANGES_MAX = 2000;
 
 export interface LedgerStorage {
@@ -20,18 +23,27 @@ export class LedgerPruning {
   readonly #open: ReadonlySet<string>;
   readonly #storage: LedgerStorage;
   readonly #ranges: { from: number; to: number }[] = [];
+  /**
+   * The old entries that are kept because their work is unfinished or because they are damaged, and the bytes that pruning frees.
+   */
   readonly #counts = { keptOpen: 0, keptDamaged: 0, bytes: 0 };
 
-  /** `open` has the index keys of unfinished work, whose entries are kept. */
+  /**
+   * Entries older than the time `before` are pruned, unless they mention a key in `open`: the ids of unfinished messages and dead
+   * letters.
+   */
   constructor(before: number, open: ReadonlySet<string>, storage: LedgerStorage) {
     this.#before = before;
     this.#open = open;
     this.#storage = storage;
   }
 
-  /** Takes the unpruned entries in order. Returns false at the first one that is too recent. */
+  /**
+   * Considers one entry. Call it for each unpruned entry in order, until it returns false at the first entry that is too recent.
+   */
   next(entry: StoredEntry, isDamaged: boolean): boolean {
-    // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification again.
+    // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification again. An entry's time starts
+    // at byte 16 of its header.
     if (isDamaged) this.#counts.keptDamaged += 1;
     else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) return true;
@@ -45,7 +57,7 @@ export class LedgerPruning {
     return true;
   }
 
-  /** Returns the complete plan, including what is removed from the journal. */
+  /** Returns the complete plan. `journal` is what the caller has planned to remove from the journal. */
   finish(journal: Pick<PrunePlan, 'commits' | 'bytes'>): PrunePlan {
     const pruned = this.#ranges
       .toSorted((a, b) => b.to - b.from - (a.to - a.from))

@@ -1,4 +1,9 @@
-/** Plans which old ledger entries and journal rows a pruning removes. It reads one snapshot of the store and changes nothing. */
+/**
+ * Plans which old ledger entries and journal rows a pruning removes. It reads one snapshot of the store and changes nothing.
+ *
+ * Recent history is in ordinary tables. Older history is in compressed blocks in the `archive` table, of `kind` 0 for the ledger
+ * and above 0 for the journal.
+ */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PrunePlan } from '../../../core/ports/history.ts';
 import { LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
@@ -19,6 +24,8 @@ export function planPrune(path: string, before: number): PrunePlan {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
     if (owner === undefined || readStoreLayout(database, path) < 2)
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
+    // History that mentions an unfinished message or a dead letter is kept. If that keeps an old journal row, the ledger entry
+    // with the row's digest must be kept too, so `addKeptCommits` adds that entry's id.
     const open = openKeys(database, owner);
     const kept = new Set(open);
     const journal = planJournal(database, before, open, (rows) => addKeptCommits(rows, owner.host, before, kept));
@@ -26,6 +33,7 @@ export function planPrune(path: string, before: number): PrunePlan {
   });
 }
 
+/** Selects the ledger entries to prune. An archived entry is estimated to free the average compressed size of an entry. */
 function planLedger(database: DatabaseSync, owner: HostRow, before: number, open: ReadonlySet<string>): LedgerPruning {
   const stored = hasArchive(database) ? database.prepare(LEDGER_SIZE).get()! : null;
   const archived = Number(stored?.['entries'] ?? 0);
@@ -43,8 +51,12 @@ function planLedger(database: DatabaseSync, owner: HostRow, before: number, open
   return pruning;
 }
 
+/**
+ * The number of archived entries, how many of them are not pruned, and their stored size without the hashes that pruning keeps.
+ */
 const LEDGER_SIZE = `SELECT max(first + count) AS entries, sum(live) AS live, sum(length(data) - count * ${LEDGER_HASH_BYTES}) AS bytes FROM archive WHERE kind = 0`;
 
+/** Counts the journal rows that would be removed, and estimates their size on disk. `onKept` receives the rows that remain. */
 function planJournal(
   database: DatabaseSync,
   before: number,
@@ -52,6 +64,7 @@ function planJournal(
   onKept: (rows: readonly JournalRow[]) => void,
 ): Pick<PrunePlan, 'commits' | 'bytes'> {
   const plan = { commits: 0, bytes: 0 };
+  // `since` is the time at which the batch starts, and `ratio` is its compression ratio.
   const count = (rows: readonly JournalRow[], since: number, ratio: number): void => {
     const { kept, removed, removedBytes } = keptRows(rows, since, before, open);
     if (open.size > 0) onKept(kept);

@@ -1,4 +1,10 @@
-/** The ledger entry that records a pruning (deletion of old history), and the rules for what a pruning keeps. */
+/**
+ * The ledger entry that records a pruning, and the rules for what a pruning keeps. The entry's body is a `PruneRecord`: a cutoff
+ * time (`before`) and the ranges of ledger entries that are removed (`pruned`).
+ *
+ * The history of "open" work is kept, which means unfinished messages and dead letters. It is recognized by the keys that it
+ * mentions, mostly message ids.
+ */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
 import { asBuffer } from './history-blocks.ts';
@@ -17,7 +23,9 @@ export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = 
   ['host', 'peer-outbox'],
   ['host', 'dead'],
 ];
-/** A dead letter contains its message as a JSON string, so the quotes may be escaped. */
+/**
+ * Matches the message ids in a record's JSON. A dead letter contains its message as a JSON string, so the quotes may be escaped.
+ */
 const ID_FIELD = /"(?:id|correlation|causation)\\?":\\?"([0-9a-f]{32})/g;
 
 export function isPruneRecord(value: unknown): value is PruneRecord {
@@ -67,7 +75,7 @@ export class Ranges {
   }
 }
 
-/** Returns the index keys of unfinished messages and dead letters, whose history is not pruned. */
+/** Returns the keys of all open work. */
 export function openKeys(
   database: DatabaseSync,
   { realm, host }: { readonly realm: string; readonly host: string },
@@ -83,14 +91,17 @@ export function openKeys(
   return keys;
 }
 
-/** Adds the index keys of one record from `OPEN_TABLES`. */
+/** Adds the keys that one record from `OPEN_TABLES` mentions. The table `dead` contains the dead letters. */
 export function addOpenKeys(table: string, key: string, value: string, keys: Set<string>): void {
   addIds(key, keys);
   for (const [, id] of value.matchAll(ID_FIELD)) keys.add(id!);
   if (table === 'dead') keys.add(letterKey(key));
 }
 
-/** Selects the journal rows to keep. A row without a time inherits that of the previous row, or `since` for the first. */
+/**
+ * Selects the journal rows to keep: those from the time `before` onwards, and those that mention a key in `open`. A row without a
+ * time inherits that of the previous row, or `since` if it is the first.
+ */
 export function keptRows(
   rows: Iterable<JournalRow>,
   since: number,
@@ -107,12 +118,15 @@ export function keptRows(
   return { kept, removed, removedBytes };
 }
 
-/** Adds the digest entry ids of the kept rows that are older than `before`, because those ledger entries must be kept too. */
+/**
+ * The ledger has an entry with the digest of each commit's journal rows, which must be kept as long as the rows are. This adds
+ * the ids of those entries to `ids`, for the kept rows that are older than `before`.
+ */
 export function addKeptCommits(kept: readonly JournalRow[], host: string, before: number, ids: Set<string>): void {
   for (const row of kept) if ((journalRowTime(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));
 }
 
-/** Returns the time of a row's digest, or else of its last input. */
+/** Returns the time stored with a row's digest, or else the time of its last input. Undefined if it has neither or is damaged. */
 export function journalRowTime(row: JournalRow): number | undefined {
   try {
     const { at, inputs } = parseInputs(row);
@@ -122,7 +136,10 @@ export function journalRowTime(row: JournalRow): number | undefined {
   }
 }
 
-/** Writes are searched too, because the commit that queues a message may have been caused by a different message. */
+/**
+ * Whether a row mentions a key in `open`. Its writes are searched too, because the commit that queues a message may have been
+ * caused by a different message.
+ */
 function mentionsOpenWork({ inputs, writes }: JournalRow, open: ReadonlySet<string>): boolean {
   if (open.size === 0) return false;
   const ids = new Set<string>();

@@ -1,8 +1,10 @@
 /**
- * Permanent erasure and key rotation for a closed store, whose records are encrypted per segment (see `sealed-store.ts`). A
- * deleted value survives in the write-ahead log and in every copy of the file. So the rest of its segment is rewritten under a
- * new key, and the old key is destroyed. The record that requested the erasure is deleted last, so an interrupted renewal is
- * repeated in full.
+ * Permanently erases records from a closed store, and rotates its encryption keys. Together this is called a renewal.
+ *
+ * Records are grouped into segments, such as the scopes of a memory, and each segment has its own key (see `sealed-store.ts`). A
+ * deleted value survives in the write-ahead log and in every copy of the file. So the other records of its segment are rewritten
+ * under a new key, and the old key is destroyed. The record that requested the erasure is deleted last, so an interrupted renewal
+ * is repeated in full.
  *
  * An unencrypted store has no key to destroy: the data is gone from the file, but remains in older copies. In an encrypted store,
  * ledger bodies written before encryption was enabled are erased too, and their proofs stay valid.
@@ -22,7 +24,8 @@ export interface Renewal {
 }
 
 /**
- * `choose` receives the decrypted records, except those of the `unread` tables, and returns what to renew. Rejects with
+ * Opens the store, performs one renewal and closes it. `sealing` is null for an unencrypted store. `choose` receives the
+ * decrypted records, except those of the `unread` tables, and returns what to renew, or null for nothing. Rejects with
  * `StoreError`, with code `busy` if the store is in use.
  */
 export async function renewStore(
@@ -61,6 +64,7 @@ export async function renewStore(
     const commits: Promise<void>[] = [];
     for (let at = 0; at < kept.length; at += BATCH_SIZE) commits.push(commit(kept.slice(at, at + BATCH_SIZE)));
     await Promise.all(commits);
+    // Destroy the old keys only after every remaining record is durable under a new key.
     keys?.retire(...segments);
     await commit(drop.map((each) => ({ ...each, value: null })));
   } finally {

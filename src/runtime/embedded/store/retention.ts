@@ -1,4 +1,7 @@
-/** Prunes the store of a running host: on request from `skein prune`, and periodically if the host has a `retention` option. */
+/**
+ * Prunes the store of a running host: on request from `skein prune`, and periodically if the host has a `retention` option. A
+ * pruning is started by appending its plan to the ledger as an `erasure` entry. The store then applies it in the background.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { is, type Json, type OptionRule } from '../../../core/kernel/index.ts';
 import type { PrunePlan } from '../../../core/ports/history.ts';
@@ -10,8 +13,9 @@ import { onPruneThread } from './history.ts';
 import { isPruneRecord } from './prune-record.ts';
 import { readStoreStatus, withSnapshot } from './reading.ts';
 
-/** Newer blobs are never swept, because a running activity may have stored one that no record refers to yet. */
+/** Blobs younger than this are never deleted, because a running activity may have stored one that no record refers to yet. */
 export const LIVE_BLOB_AGE_MS_MIN: number = 3_600_000;
+/** The bounds of the time between periodic prunings, and the delay before the first. */
 const INTERVAL_MS = { min: 1000, max: 3_600_000, first: 5000 } as const;
 const POLL_MS = 50;
 const STALL_MS_MAX = 60_000;
@@ -31,7 +35,10 @@ export interface HostPruner {
   close(): Promise<void>;
 }
 
-/** `audit` appends an entry to the host's ledger. A periodic pruning that fails emits a process warning and is retried. */
+/**
+ * Creates the pruner for the store at `path`. `audit` appends an entry to the host's ledger. A periodic pruning that fails emits
+ * a process warning and is retried.
+ */
 export function hostPruner(path: string, audit: (entry: AuditEntry) => void, retention: Retention | undefined): HostPruner {
   const stop = new AbortController();
   const record = (body: unknown): void => audit({ kind: 'erasure', body: body as Json });
@@ -59,7 +66,10 @@ export function readLedgerLength(path: string): number {
   );
 }
 
-/** Resolves when a pruning that was recorded at `entry` or later is done. Rejects with `StoreError` if the host stops or stalls. */
+/**
+ * Resolves when a pruning that was recorded at ledger index `entry` or later is done, and has been applied to the message search
+ * index too. Rejects with `StoreError` if the host stops or stalls.
+ */
 export async function awaitPruning(path: string, entry: number, signal?: AbortSignal): Promise<void> {
   let progress = { state: '', at: Date.now() };
   for (;;) {
@@ -82,12 +92,16 @@ async function pruneSearch(path: string): Promise<void> {
   await changeSearchFile(path, (tables) => tables.prune(withSnapshot(path, prunedBefore)));
 }
 
+/** Selects whether the pruning is done, and three values of which at least one changes while it makes progress. */
 const PROGRESS = `
   SELECT (SELECT done FROM pruning WHERE entry >= ?) AS done, (SELECT block FROM pruning) AS block,
     (SELECT max(id) FROM archive) AS last, (SELECT page_count FROM pragma_page_count) AS pages
 `;
 
-/** Periodically calls `expire` with the start of the retention period. Returns a function that stops it. */
+/**
+ * Periodically calls `expire` with the start of the retention period, to remove older data that is kept outside the store. `what`
+ * names that data in warnings. Returns a function that stops the calls.
+ */
 export function keepExpiring(what: string, { maxAgeMs }: Retention, expire: (before: number) => void): () => void {
   const once = (): void => {
     try {
@@ -104,6 +118,7 @@ function pruneIntervalMs(maxAgeMs: number): number {
   return Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
 }
 
+/** Periodically prunes history and deletes unreferenced blobs, until `signal` aborts. */
 async function keepRetention(
   path: string,
   record: (body: unknown) => void,

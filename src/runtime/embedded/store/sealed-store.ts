@@ -2,9 +2,10 @@
  * A `Store` wrapper that encrypts ("seals") the values of chosen tables and the bodies of ledger entries, transparently to actors
  * and indexes. The ledger hashes the ciphertext, so it can be verified without a key.
  *
- * Each segment (a memory scope) has its own data key, kept in a small file beside the store and wrapped by a master key that is
- * never stored. Rotating the master key rewraps the data keys. Rotating a segment gives it a new key for later writes. Erasing a
- * segment destroys its keys, which makes every copy of its data unreadable, including backups.
+ * Records are grouped into segments, such as the scopes of a memory, and each segment has its own data key. The data keys are
+ * kept in a small file beside the store, encrypted ("wrapped") with a master key that is never stored. Rotating the master key
+ * rewraps the data keys. Rotating a segment gives it a new key for later writes. Erasing a segment destroys its keys, which makes
+ * every copy of its data unreadable, including backups.
  *
  *   value   "sealed.1.<key number>.<base64 of nonce, ciphertext and tag>"
  *           The associated data is the actor, table and record key, or the id of the ledger entry.
@@ -33,7 +34,8 @@ import { openAtRest, sealAtRest } from '../crypto/aes-gcm.ts';
 
 const NONCE_BYTES = 12;
 const MARK = 'sealed.1.';
-const LEDGER = 'ledger'; // passed in place of the actor for a ledger entry, followed by its kind and id
+const LEDGER = 'ledger'; // to find a ledger entry's segment, a `SegmentResolver` is called with this, the entry's kind and its id
+/** The kinds of ledger entry that are never encrypted, because verification must read them without a key. */
 const READ_BY_VERIFIERS: ReadonlySet<LedgerDraft['kind']> = new Set(['membership', 'erasure']);
 
 /** Returns the segment of a record, or null if the record is not encrypted. */
@@ -55,6 +57,7 @@ export function deriveMasterKey(passphrase: string, name: string): Uint8Array {
   return master;
 }
 
+/** The data keys of all segments, and the file that stores them. Each segment's keys are numbered from 1. */
 export class SegmentKeys {
   readonly #path: string;
   #master: Uint8Array;
@@ -84,6 +87,7 @@ export class SegmentKeys {
     }
   }
 
+  /** Encrypts a value with the segment's newest key, creating one if needed. `associated` is authenticated but not stored. */
   seal(segment: string, associated: string, text: string): string {
     if (!this.#keys.has(segment)) this.rotate(segment);
     else if (!this.#isWritten) this.#write();
@@ -104,7 +108,10 @@ export class SegmentKeys {
     return text === null ? null : fromUtf8(text);
   }
 
-  /** Returns the key stored under `name`. If there is none, it stores and returns the one that the callback supplies. */
+  /**
+   * Returns a named key that is stored in the same file as the segments' keys. If there is none, it stores the result of
+   * `create`.
+   */
   getOrAdd(name: string, create: () => Uint8Array): Uint8Array {
     const known = this.#keys.get(name)?.get(1);
     if (known !== undefined) return known.slice();
@@ -217,7 +224,8 @@ export class SealedStore implements Store {
       const asked = parts.map(({ query }) => query);
       this.#store.readRecords(asked, (error, stored) => {
         if (error !== null) return done(error, []);
-        // Records whose key was erased are skipped. Refill such pages, because the caller takes a short page for the last one.
+        // Records whose key was erased are skipped, which leaves a page short. The caller would mistake a short page for the last
+        // one, so query again for the missing number of records.
         const short = parts.flatMap(({ query, answer }, i) => {
           const rows = stored[i]!;
           const readable = decryptSegmentRecords(rows, this.#keys, this.#resolveSegment);

@@ -1,4 +1,7 @@
-/** The message search index of a store, kept in a separate database beside it so that indexing never delays a commit. */
+/**
+ * The index for searching a store's messages. It is derived from the journal, and kept in a separate database beside the store so
+ * that indexing never delays a commit. `search-tables.ts` documents the methods.
+ */
 import { closeSync, constants, existsSync, fchownSync, openSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -21,7 +24,12 @@ const DELETES_MAX = 2000; // rows deleted per event loop turn
 /** SQLITE_CORRUPT and SQLITE_NOTADB. */
 const DAMAGE_CODES: ReadonlySet<number> = new Set([11, 26]);
 const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
-// Terms are stored in FTS5, which appends sorted segments. A B-tree would dirty one page per term.
+// - `head` has one row. `revision` increases with every change, so that concurrent writers notice each other. `at` is the time of
+// the last indexed commit, `pruned` is the cutoff time of the last pruning, and `state` is the indexer's own JSON.
+// - `message` has one row per message, at a `position` that is derived from its time. `letter` is the key of its dead letter, if
+// any.
+// - `term` has each message's search terms. It uses FTS5, which appends sorted batches, because a B-tree would dirty one page per
+// term.
 const TABLES = `
   CREATE TABLE head (revision INTEGER NOT NULL, at INTEGER NOT NULL, pruned INTEGER NOT NULL, state TEXT) STRICT;
   INSERT INTO head VALUES (0, 0, 0, NULL);
@@ -74,7 +82,8 @@ class SqliteSearch implements SearchTables {
   }
 
   find({ terms, from, below, limit }: IndexQuery): Promise<readonly IndexRow[]> {
-    // FTS5 uses a bound on the rowid only if it is an integer, and numbers are bound as reals.
+    // Pass the bounds as BigInts. FTS5 uses a bound on the rowid only if it is an integer, and JavaScript numbers are passed as
+    // reals.
     const bounds = [from, below, limit].map(BigInt);
     const range = 'rowid >= ? AND rowid < ? ORDER BY rowid DESC LIMIT ?';
     if (terms.length === 0) return this.#select(range, ...bounds);
@@ -101,6 +110,10 @@ class SqliteSearch implements SearchTables {
     });
   }
 
+  /**
+   * Removes the messages that finished before this time, except dead letters. An index that has not yet reached that time can no
+   * longer read the commits it lacks, so it is emptied and later rebuilt.
+   */
   async prune(before: number): Promise<void> {
     const head = await this.head();
     if (head.prunedBefore >= before) return;
@@ -129,6 +142,7 @@ class SqliteSearch implements SearchTables {
     this.#database = null;
   }
 
+  /** Rewrites the file on a worker thread, so that no deleted data remains in it. */
   async #scrub(): Promise<void> {
     if (this.name !== ':memory:') await onPruneThread({ kind: 'search', path: this.name });
   }
@@ -144,7 +158,10 @@ class SqliteSearch implements SearchTables {
     return this.#use((database) => transaction(database, () => change(database)));
   }
 
-  /** Runs a callback, retrying while the file is locked. It polls instead of blocking, because a fleet may share this thread. */
+  /**
+   * Runs a callback on the database, retrying while the file is locked. It polls instead of blocking, because a fleet may be
+   * running on this thread. A damaged file is deleted.
+   */
   async #use<T>(use: (database: DatabaseSync) => T): Promise<T> {
     for (const deadline = performance.now() + BUSY_MS; ;) {
       try {
@@ -163,7 +180,7 @@ class SqliteSearch implements SearchTables {
 }
 
 function open(path: string): DatabaseSync {
-  // Closing a descriptor releases all of this process's locks on the file, so only SQLite may open an existing one.
+  // Never open an existing file outside SQLite: closing that descriptor would release all of this process's locks on the file.
   if (path !== ':memory:' && !existsSync(path)) createFile(path);
   const database = new DatabaseSync(path);
   try {
@@ -178,7 +195,10 @@ function open(path: string): DatabaseSync {
   }
 }
 
-/** Creates the file with the directory's owner, so that a search by root leaves a file from which the fleet's user can erase. */
+/**
+ * Creates the file with the same owner as its directory. Otherwise a search run by root would leave a file that the fleet's own
+ * user cannot change, which would block erasure.
+ */
 function createFile(path: string): void {
   const [{ uid, gid }, file] = [
     statSync(dirname(path)),

@@ -1,15 +1,22 @@
 /**
- * The storage interface of a partition's message search index, which is derived from the journal and can be deleted at any time.
- * Rows are opaque at this level, and terms are keyed hashes. Any process may update the index, using optimistic concurrency: a
- * write succeeds only on the revision that it was computed from.
+ * The storage interface of the index for searching a partition's messages. The index is derived from the journal, and can be
+ * deleted at any time. It has one row per message, whose content is opaque at this level. Search terms are stored as keyed
+ * hashes.
+ *
+ * Any process may update the index, using optimistic concurrency: a write succeeds only if the index is still at the revision
+ * from which the write was computed.
  */
 import type { JournalRow } from './journal-rows.ts';
 
-/** A row's position is its time in these units, which leaves room to make positions unique within a millisecond. */
+/**
+ * Rows are ordered by a unique position, which is the message's time in ms multiplied by this. The factor leaves room for many
+ * messages within one millisecond.
+ */
 export const POSITIONS_PER_MS = 1024;
 /** Added to the position of an unfinished message, so that it is listed before all finished ones. */
 export const OPEN_POSITION: number = 2 ** 52;
 
+/** The overall state of the index. */
 export interface IndexHead {
   readonly revision: number;
   /** The time of the last commit that is indexed. */
@@ -28,6 +35,10 @@ export interface IndexRow {
   readonly value: string;
 }
 
+/**
+ * One update. `revision` is the revision that it was computed from, `at` and `state` replace those of the head, and `removed`
+ * lists positions.
+ */
 export interface IndexChange {
   readonly revision: number;
   readonly at: number;
@@ -37,8 +48,9 @@ export interface IndexChange {
 }
 
 export interface IndexQuery {
-  /** A row must have all of them. */
+  /** The hashed search terms. A row must have all of them. */
   readonly terms: readonly number[];
+  /** The range of positions to search, including `from` and excluding `below`. */
   readonly from: number;
   readonly below: number;
   readonly limit: number;
@@ -62,7 +74,10 @@ export interface SearchTables {
   lookUp(column: 'id' | 'letter', values: readonly string[]): Promise<readonly IndexRow[]>;
   /** Returns false if the revision has changed. */
   write(change: IndexChange): Promise<boolean>;
-  /** Removes the messages that finished before this time. An index that lags behind it would miss commits, so it is emptied. */
+  /**
+   * Removes the messages that finished before this time. If indexing has not reached this time yet, the commits in between have
+   * been pruned from the journal, so the whole index is emptied.
+   */
   prune(before: number): Promise<void>;
   /** Removes these messages. Call it after they have been erased from the journal. */
   erase(ids: readonly string[]): Promise<void>;

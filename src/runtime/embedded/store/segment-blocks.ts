@@ -1,7 +1,9 @@
 /**
- * Stores ledger segments (rows of consecutive entries) in compressed archive blocks. A pruned row keeps only its Merkle leaves,
- * from which the root at any size can still be computed, and the few inner nodes that also cover earlier entries. Its other nodes
- * are recomputed on demand.
+ * Stores ledger segments (rows of consecutive entries) in compressed archive blocks.
+ *
+ * An ordinary row has its entries, their Merkle leaves, and the inner tree nodes that those entries complete. A pruned row keeps
+ * the leaves, from which the root at any size can still be computed. Of its inner nodes it keeps only the spanning nodes: those
+ * whose subtree starts before the row, and which therefore cannot be recomputed from the row's own leaves.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { concat } from '../../../core/kernel/index.ts';
@@ -11,7 +13,10 @@ import { sha256Each } from '../crypto/sha256-many.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { DamagedBlockError, LEDGER_BLOCK, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 
-/** A row of the `segment` table. `segment.ts` describes the columns. */
+/**
+ * A row of the `segment` table, with `count` entries starting at index `first`. Each binary column concatenates one field of all
+ * entries, and `ends` has the offset at which each body ends. `segment.ts` has the details.
+ */
 export interface SegmentRow {
   readonly first: number;
   readonly count: number;
@@ -86,7 +91,8 @@ export function blockAt(database: DatabaseSync, index: number): number | null {
 }
 
 /**
- * Returns the ledger's block ids in order, from the block that contains `index`. With `live`, fully pruned blocks are skipped.
+ * Returns the ledger's block ids in order, from the block that contains `index`. If `live` is true, fully pruned blocks are
+ * skipped.
  */
 export function ledgerBlocks(database: DatabaseSync, index: number, live: boolean): readonly number[] {
   const start = '(SELECT coalesce(max(first), 0) FROM archive WHERE kind = :kind AND first <= :index)';
@@ -96,7 +102,11 @@ export function ledgerBlocks(database: DatabaseSync, index: number, live: boolea
     .map(({ id }) => Number(id));
 }
 
-/** Returns the byte offsets in `nodes` of the nodes that also cover leaves before the row. */
+/**
+ * Returns the byte offsets of the row's spanning nodes within its `nodes`. At each tree level, the subtree that contains the
+ * row's first leaf is spanning if it starts before the row and ends inside it. Nodes are stored in order of completion, and
+ * `merkleNodesIn(n)` is the number that the first `n` leaves complete.
+ */
 function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): readonly number[] {
   const offsets: number[] = [];
   for (let level = 1, width = 2; width <= first + count; level++, width *= 2) {
@@ -108,7 +118,8 @@ function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): r
 }
 
 /**
- * Uses zeros for the subtrees before the row. They affect only the spanning nodes, which are then replaced by the stored ones.
+ * Recomputes all inner nodes of a pruned row. Zeros stand in for the roots of the subtrees before the row (`peaks`). They affect
+ * only the spanning nodes, which are then replaced by the stored ones.
  */
 function recomputeNodes(row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>, spanning: Uint8Array): Uint8Array {
   const peaks = Array.from({ length: row.first - merkleNodesIn(row.first) }, () => new Uint8Array(LEDGER_HASH_BYTES));
