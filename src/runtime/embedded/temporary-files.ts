@@ -1,6 +1,6 @@
 /**
- * Temporary files and directories that may contain payloads. Each name identifies the owning process, so that another process can
- * remove what a crash left without touching what is in use.
+ * Temporary files and directories that may contain users' data. Each name identifies the owning process, so that another process
+ * can remove what a crash left without touching what is in use.
  */
 import { existsSync, lstatSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,8 +14,8 @@ export interface Draft {
 }
 
 /**
- * Returns a temporary path beside a target outside the state directory. A link in the system's temporary directory lets an
- * erasure find it.
+ * Returns a temporary path in the same directory as `target`, for a target outside the state directory. It also creates a
+ * symbolic link to that path in the system's temporary directory, so that an erasure can find a file that a crash left behind.
  */
 export function draftBeside(target: string): Draft {
   const name = temporaryName();

@@ -13,7 +13,7 @@ import { type NatsPlace, RegisterError } from '../../core/ports/index.ts';
 const CONNECT_MS = 5000;
 const REQUEST_MS = 5000; // a JetStream leader election takes two or three seconds
 const PING_MS = 5000; // detects a hung server after 15 s
-const PAYLOAD_BYTES_MIN: number = 512 * 1024; // fits the largest value of the coordination store, encoded and encrypted
+const PAYLOAD_BYTES_MIN: number = 512 * 1024; // the smallest usable `max_payload`; it fits the coordination store's largest value
 const RETRY_MS = 100;
 const JITTER_MS = 400; // keeps a machine's hosts from all reconnecting at the same moment
 const OPENSSL_ERROR = /^.*:SSL routines:[^:]*:([^:]+):.*$/s;
@@ -21,7 +21,9 @@ const TRANSPORT = '@nats-io/transport-node@3.4.0';
 const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
 /**
- * Connects to core NATS, and reconnects until closed. The returned `name` contains no credentials. Rejects with `RegisterError`.
+ * Connects to core NATS, and reconnects until closed. `place` gives the servers and credentials. `startCommand` is suggested in
+ * the error if no server responds. The result has the servers' addresses without credentials (`name`), and the number of replicas
+ * configured for the coordination store (`copies`). Rejects with `RegisterError`, the error class of the coordination store.
  */
 export async function connectNats(
   place: string | NatsPlace,
@@ -49,9 +51,10 @@ export async function connectNats(
 
 export class NatsClient {
   readonly connection: NatsConnection;
+  /** Manages JetStream's streams. `records` publishes to them and consumes from them. */
   readonly streams: JetStreamManager;
   readonly records: JetStreamClient;
-  /** The server addresses for messages, without credentials. */
+  /** The server addresses without credentials, for use in error messages. */
   readonly name: string;
   readonly copies: number;
   /** The server's last permission violation for this host, or null if there was none. */
@@ -131,6 +134,9 @@ export function errorMessage(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
+/**
+ * Converts Skein's connection settings to those of the NATS client. In the first URL, a user name without a password is a token.
+ */
 function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; readonly name: string; readonly copies: number } {
   const urls = place.servers.split(',').map((text) => {
     const url = URL.parse(text.includes('://') ? text.trim() : `nats://${text.trim()}`);
@@ -177,8 +183,9 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
 }
 
 /**
- * When it connects by IP address, the NATS client checks the certificate against `localhost` and does not report the address. So
- * check against all configured addresses. `allowsLocalhost` still accepts certificates issued for that quirk.
+ * Returns the TLS host name check. When the NATS client connects by IP address, it passes `localhost` as the host name instead of
+ * the address. In that case the certificate is checked against all configured IP addresses. If `allowsLocalhost` is true, a
+ * certificate that was issued for `localhost` to work around this is accepted too.
  */
 function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof checkServerIdentity {
   const hosts = urls.map(({ hostname }) => hostname.replace(/^\[(.*)\]$/, '$1'));
@@ -191,6 +198,9 @@ function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof c
   };
 }
 
+/**
+ * Returns the option for logging in with a credentials file or an NKey seed. The file is tried once now, to report errors early.
+ */
 function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<ConnectionOptions, 'authenticator'> {
   const path = creds ?? nkey;
   if (path === undefined) return {};

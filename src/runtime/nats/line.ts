@@ -11,9 +11,10 @@ import type { Crypto } from '../../core/protocol/index.ts';
 const HEAD_BYTES = 8;
 const NONCE_BYTES = 24;
 const PIECE_BYTES_MAX: number = 256 * 1024; // the server's default limit is 1 MiB; smaller pieces delay other traffic less
-const KEEPALIVE_MS = 4000; // idle time before a keep-alive, which the server bounces if the peer is gone
+const KEEPALIVE_MS = 4000; // idle time before a keep-alive is sent; if the peer is gone, the server reports that at once
 const IDLE_TIMEOUT_MS = 15_000; // three keep-alives were lost, or the peer hangs
 
+/** The kinds of piece, by their number: data, end of stream and keep-alive. */
 const KINDS = ['bytes', 'end', 'here'] as const;
 type Kind = (typeof KINDS)[number];
 
@@ -29,7 +30,7 @@ export interface NatsLineOptions {
 }
 
 export class NatsLine extends Duplex {
-  /** Counted as on a socket. */
+  /** The number of data bytes received, like `bytesRead` of a socket. */
   bytesRead = 0;
   readonly #options: NatsLineOptions;
   #keys: LineKeys | null = null;
@@ -113,7 +114,10 @@ export function connectionError(code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT
   return Object.assign(new Error(`the connection to a host over NATS ended: ${why}`), { code });
 }
 
-/** The header is the nonce. It is unique under a key because of the sequence number, and it authenticates the kind. */
+/**
+ * Returns the nonce for a piece, which is its header padded with zeros. The sequence number makes it unique for each key. Using
+ * the header also authenticates the piece's kind.
+ */
 function pieceNonce(piece: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(piece.subarray(0, HEAD_BYTES));

@@ -1,15 +1,16 @@
 /**
  * Opens and accepts lines (encrypted byte streams, see `line.ts`) between this host and the others of its realm, over one NATS
- * connection. It subscribes to connection requests ("knocks"), to data for this process's lines, and to presence announcements.
- * Knocks are encrypted with the realm's secret. Each line has ephemeral keys, so learning the secret later reveals none of its
- * traffic.
+ * connection. It subscribes to connection requests ("knocks"), to the data of this process's lines, and to announcements that a
+ * host is present. Knocks are encrypted with the realm's secret. Each line has ephemeral keys, so learning the secret later
+ * reveals none of its traffic. Here host `a` dials host `b`:
  *
  *   a ──▶ b      sk.<realm>.h.<b>                    encrypted { a, ephemeral key of a }
- *   a ◀── b      sk.<realm>.h.<a>.<process>.<line>   encrypted { ephemeral key of b }, then the line's pieces
+ *   a ◀── b      sk.<realm>.h.<a>.<process>.<line>   encrypted { ephemeral key of b }, then the line's data
  *   a ──▶ all    sk.<realm>.c                        encrypted { a }, on start, on reconnect and every ten seconds
  *
- * The line keys are HKDF(X25519 of both ephemeral keys, secret). Every piece has a reply subject, so the server reports at once
- * that a process is gone, even if a new process of the same host has started.
+ * The line keys are HKDF(X25519 of both ephemeral keys, secret). Every data message ("piece") has a reply subject, to which the
+ * server sends status 503 if nobody is subscribed. So a line fails at once if the other process is gone, even if a new process of
+ * the same host has started.
  */
 import { randomBytes } from 'node:crypto';
 import type { Msg, Subscription } from '@nats-io/transport-node';
@@ -21,7 +22,7 @@ import { connectionError, type LineKeys, NatsLine } from './line.ts';
 
 const ANNOUNCE_MS = 10_000; // the longest delay in discovering a host whose first announcement was missed
 const TIMEOUT_CHECK_MS = 1000;
-const DUPLICATE_CHECK_MS = 1000; // needed because the server may still list a machine that lost power
+const DUPLICATE_CHECK_MS = 1000; // the wait for an answer in `#isHostIdFree`; a dead machine's subscription may linger
 const CLOSE_MS = 1000;
 const LINES_MAX = 1024; // lines to and from 255 hosts, and as many that are closing
 const NONCE_BYTES = 24;
@@ -42,6 +43,7 @@ export interface NatsLinesOptions {
   readonly crypto: Crypto;
 }
 
+/** `line` is called with each accepted line, and `present` with the id of each host that is seen to be running. */
 interface Listening {
   readonly line: (line: NatsLine) => void;
   readonly present: (host: string) => void;
@@ -165,6 +167,7 @@ export class NatsLines {
     return [id, entry];
   }
 
+  /** Handles a message for one of this process's lines: a report that the peer is gone, data, or the answer to a knock. */
   #onLineMessage({ subject, data, reply, headers }: Msg): void {
     const entry = this.#lines.get(subject.slice(this.#linePrefix.length + 1));
     if (entry === undefined) return;
@@ -180,7 +183,10 @@ export class NatsLines {
     line.open(keys);
   }
 
-  /** Accepts a connection request. It also proves that the caller is present, so this host connects back. */
+  /**
+   * Accepts a knock. A knock also shows that the calling host is running, so that is reported as `present`, which lets this host
+   * connect back.
+   */
   #acceptDial({ data, reply = '' }: Msg): void {
     const payload = this.#unseal('knock', data);
     if (payload === null || this.#listener === null || this.#lines.size >= LINES_MAX) return;
@@ -214,7 +220,10 @@ export class NatsLines {
     for (const { line } of this.#lines.values()) line.checkTimeouts(now);
   }
 
-  /** Derives a line's keys, with `send` and `receive` as the dialling side uses them. */
+  /**
+   * Derives a line's keys from this side's seed and the other side's public key. `caller` and `answerer` are both public keys by
+   * role. `send` and `receive` are as the dialling side uses them. Returns null for an invalid key.
+   */
   #deriveLineKeys(fresh: Uint8Array, theirs: Uint8Array, caller: Uint8Array, answerer: Uint8Array): LineKeys | null {
     const { crypto, secret } = this.#options;
     const shared = crypto.agree(crypto.agreementKeyPair(fresh).secretKey, theirs);

@@ -22,7 +22,7 @@ import { type NatsClient, errorMessage } from './client.ts';
 import { jetStreamErrorCode, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
 
 const KEYS_MAX = 262_144; // as on one machine: eight per agent in a mesh of 30,000
-const PENDING_MAX = 4096; // one turn's operations for a whole mesh; further calls fail as `unavailable`
+const PENDING_MAX = 4096; // enough for a whole mesh in one event loop turn; further calls fail as `unavailable`
 const PURGE_BATCH = 256; // tombstones removed at once when the store is full
 const SWAPS_MAX = 8; // retries when others delete the key during a swap, before failing
 const PULL_EXPIRY_MS = 5000; // an idle watch renews its pull request this often
@@ -36,7 +36,10 @@ export interface NatsRegisterOptions {
   readonly realm: string;
   /** A 32-byte secret shared only by the hosts of this realm. */
   readonly secret: Uint8Array;
-  /** Identifies the secret, so that a host with a different one gets a clear error. */
+  /**
+   * A public value that identifies the secret. It is stored in the stream, so that a host with a different secret gets a clear
+   * error.
+   */
   readonly owner: string;
   readonly crypto: Crypto;
   /** The stream's key limit, used only if this host creates the stream. */
@@ -62,12 +65,17 @@ export class NatsRegister implements Register {
   readonly #watchers = new Set<Watcher>();
   /** The latest change of each key, maintained once a watch has started. */
   readonly #known = new Map<string, RegisterChange>();
+  /** Calls of `refresh` that are waiting for the watch to reach a revision. */
   readonly #waiting = new Set<{ readonly revision: number; readonly done: () => void }>();
   readonly #unfollow: () => void;
   readonly #prepared: Promise<void>;
   #messages: ConsumerMessages | null = null;
-  /** The generation of the current watch. Messages from earlier generations are ignored. */
+  /**
+   * All watchers share one JetStream consumer, called the watch. This counts its restarts, so that messages from an earlier
+   * consumer are ignored. It is 0 until the watch first starts.
+   */
   #watchGeneration = 0;
+  /** The sequence number of the last message that the watch has delivered. */
   #seen = 0;
   #pending = 0;
   #closed = false;
@@ -170,6 +178,7 @@ export class NatsRegister implements Register {
     this.#waiting.clear();
   }
 
+  /** Creates the stream if needed, and checks that it was created with this host's secret. */
   async #prepare(): Promise<void> {
     const { client, owner, realm } = this.#options;
     const config = {
@@ -182,7 +191,7 @@ export class NatsRegister implements Register {
       allow_direct: false, // direct reads could be served by a lagging replica
     };
     this.#replicas = await ensureStream(client, config);
-    // The only unencrypted record, which identifies the realm's secret.
+    // The first host stores `owner` here, as the only unencrypted record. Later hosts compare theirs with it.
     const subject = `${this.#subject}owner`;
     await this.#publish(subject, utf8(owner), 0);
     const found = await this.#last(subject);
@@ -195,7 +204,8 @@ export class NatsRegister implements Register {
   async #swap(key: string, expected: number, value: string | null): Promise<Swapped> {
     const subject = this.#subjectForKey(key);
     const sealed = this.#seal(key, value);
-    // An absent key may have a tombstone, whose revision the publish must then expect.
+    // An `expected` revision of 0 means that the key must be absent. An absent key may still have a tombstone, and the publish
+    // must then expect the tombstone's revision.
     let last = expected === 0 ? await this.#get(key) : null;
     for (let tries = 0; tries < SWAPS_MAX; tries++) {
       if (expected === 0 && last !== null && last.value !== null) return { ok: false, current: toRegistered(key, last) };
@@ -226,16 +236,20 @@ export class NatsRegister implements Register {
   }
 
   /**
-   * Some server versions check a subject's revision only before they replicate a write, so two racing writes can both succeed.
-   * The stream's overall sequence is checked when a write is applied, so a replicated write requires that to be unchanged
-   * instead.
+   * Does the conditional publish, retrying conflicts until the time `until`.
+   *
+   * An unreplicated stream can check the subject's revision itself. On a replicated stream, some server versions do that check
+   * only before they replicate the write, so two racing writes could both succeed. But they check the sequence number of the
+   * whole stream when the write is applied. So this method compares the subject's revision itself, and then publishes on
+   * condition that the stream's sequence number is unchanged.
    */
   async #publishUntil(subject: string, data: Uint8Array, expected: number, until: number): Promise<number | null> {
     const { records, streams, name } = this.#options.client;
     for (let failures = 1; !this.#closed && Date.now() < until; failures++) {
       const streamSequence = this.#isReplicated ? (await streams.streams.info(this.#stream)).state.last_seq : null;
       if (streamSequence !== null && ((await this.#last(subject))?.seq ?? 0) !== expected) return null;
-      // A server may ignore an expected sequence of 0, but it stores only one message with the same id.
+      // For an empty stream, a server may ignore the expected sequence number 0. A fixed message id is used instead, because the
+      // server stores only one message with each id.
       const condition =
         streamSequence === null
           ? { expect: { lastSubjectSequence: expected } }
@@ -279,11 +293,12 @@ export class NatsRegister implements Register {
     return { value: opened.value, revision: found.seq };
   }
 
-  /** Reads from the stream's leader, so later reads never return older data. */
+  /** Returns a subject's last message. It is read from the stream's leader, so a later read never returns older data. */
   #last(subject: string): Promise<StoredMsg | null> {
     return this.#options.client.streams.streams.getMessage(this.#stream, { last_by_subj: subject });
   }
 
+  /** Runs an operation once the stream is prepared. It fails at once if the store is closed, disconnected or overloaded. */
   #run<T>(work: () => Promise<T>, done: (error: RegisterError | null, answer: T | null) => void): void {
     const { client } = this.#options;
     const why = this.#closed

@@ -9,13 +9,18 @@ import type { Msg, NatsConnection } from '@nats-io/transport-node';
 
 const HEADER_BYTES = 12; // a random id per transmission, the frame's index and the frame count
 const FRAME_BYTES_MAX = 512 * 1024;
+/** Incomplete messages are discarded beyond this total size, or once they are `PARTIAL_MS` old. */
 const PARTIAL_BYTES_MAX = 256 * 1024 * 1024;
 const PARTIAL_MS = 30_000;
+/** The delays before each resend of a request. The last one repeats. */
 const REPEAT_MS = [1000, 1000, 2000, 4000];
 const BYTES_PER_MS = 2000; // assumed throughput, which extends the resend delay of a large request
 const FLUSH_MS = 500;
 const NO_RESPONDERS = 503;
 
+/**
+ * A message whose frames are still arriving. `nonce` is the id of the transmission, and `since` is when its first frame arrived.
+ */
 interface PartialMessage {
   readonly nonce: number;
   readonly since: number;

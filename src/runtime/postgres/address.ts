@@ -24,9 +24,12 @@ export interface StoreAddress {
 }
 
 export interface ServerAddress {
-  /** URLs for `pg`, with credentials. There are two, the preferred one first, if `sslmode` allows both TLS and plaintext. */
+  /**
+   * Connection URLs for `pg`, with credentials. If `sslmode` allows both TLS and plaintext, there is one for each, the preferred
+   * one first.
+   */
   readonly urls: readonly string[];
-  /** For messages: host, port and database, and the schema unless it is the default. */
+  /** The host, port and database, and the schema unless it is the default. For use in error messages. */
   readonly name: string;
 }
 
@@ -34,6 +37,7 @@ export interface ServerAddress {
 export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
   const [, start, hosts = '', path = '', query = ''] = URL_PARTS.exec(text.trim()) ?? [];
   const pairs = query.split('&').filter((pair) => pair !== '');
+  // Detect signs that part of a password has ended up elsewhere in the URL, from where it could leak into messages.
   const spills =
     text.includes('#') ||
     /@|password=/i.test(hosts + path) ||
@@ -50,7 +54,8 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
     if (parsed === null) throw malformedUrl();
     const host = parameters.get('host') ?? parsed.hostname;
     const urls = tlsAttempts(parameters, { hasOwnTls, isSocket: /^(\/|%2f)/i.test(host) }).map((changes) => {
-      // A pooler rejects the idle timeout as a startup parameter, so it is removed here and set by each transaction.
+      // `tlsAttempts` returns the parameter changes for each way to connect, where null removes a parameter. The idle timeout is
+      // removed too, because a connection pooler rejects it at startup. Each transaction sets it instead.
       const kept = pairs.filter((pair) => ![IDLE_TRANSACTION, ...Object.keys(changes)].includes(pair.split('=')[0]!));
       const added = Object.entries(changes).flatMap(([name, value]) => (value === null ? [] : `${name}=${encodeURI(value)}`));
       return `${start}${server}${path || '/'}?${[...kept, ...added].join('&')}`;

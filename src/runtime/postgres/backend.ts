@@ -8,15 +8,16 @@ import { migrateStore } from './store-tables.ts';
 import type { LogicalHost } from './tenure.ts';
 
 export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | 'mayOpen' | 'cipher'> {
-  /** Hosts with the same owner share their blobs. */
+  /** The name under which blobs are stored, such as a fleet's name. Hosts with the same owner share their blobs. */
   readonly owner: string;
-  /** Abort it when this process loses ownership of the host, so that nothing keeps waiting for the database. */
+  /** Abort this signal when this process no longer runs the host, so that nothing keeps waiting for the database. */
   readonly lost: AbortSignal;
 }
 
 export interface PostgresBackend {
   readonly blobs: Blobs;
   readonly isEncrypted: boolean;
+  /** Returns the operations needed to erase or export a user's data from this host. */
   erasable(realm: string, host: string): Promise<ErasableStore>;
   store(host: Omit<LogicalHost, 'database' | 'mayOpen'>): PostgresStore;
   /** Returns the time of the host's last commit, by the clock of the process that made it, or 0 for a new host. */

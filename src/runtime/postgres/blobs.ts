@@ -26,6 +26,7 @@ export function postgresBlobs(database: Database, owner: string, giveUp: AbortSi
     },
     async get({ sha256 }) {
       const [row] = await query<{ content: Buffer }>('SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2', sha256);
+      // The blob may be unencrypted even if there is a cipher, so try the stored bytes first.
       if (row !== undefined && hash('sha256', row.content) === sha256) return row.content;
       const plain = row === undefined ? undefined : await cipher?.decryptBytes(row.content).catch(unlessUndecryptable);
       if (plain !== undefined && hash('sha256', plain) === sha256) return plain;

@@ -19,13 +19,16 @@ export const GROUP_BYTES_MAX: number = 4 * 2 ** 20;
 const FIRST_BYTES = 8192; // most groups hold one or two commits
 const EMPTY_BYTES = new Uint8Array(0);
 
-/** The state of one opening of a host by this process, its `holder`. */
+/** The period for which this process has a host open, and the state that its commits advance. */
 export interface Tenure {
   /** The id of the host's row. */
   readonly id: number;
   readonly incarnation: number;
+  /** Identifies the owner of the host in the host's row. */
   readonly holder: string;
+  /** Where the next ledger entry goes. It advances as commits are added to a group. */
   readonly ledger: LedgerEnd;
+  /** The ledger's Merkle tree. It advances as groups are sealed. */
   readonly range: MerkleRange;
 }
 
@@ -40,10 +43,14 @@ type EntryRow = [
 ];
 type JournalRow = [sequence: number, kind: number, inputs: Uint8Array, writes: Uint8Array];
 
+/** The rows of a group that accepts no more commits. "Sealed" does not mean encrypted here. */
 export interface SealedGroup {
   /** The group's approximate size. */
   readonly bytes: number;
-  /** The fencing check: the values that the host's row must have, followed by its new values. */
+  /**
+   * The fencing check, which keeps a former owner from writing. The host's row must have this `id`, `incarnation` and `holder`,
+   * and `previous` as its last commit. The write then sets the last commit to `last`, and the ledger's `length` and `root`.
+   */
   readonly fence: [
     id: number,
     incarnation: number,
@@ -56,7 +63,7 @@ export interface SealedGroup {
   readonly puts: readonly [...Place, version: number, value: Uint8Array][];
   readonly deletions: readonly Place[];
   readonly entries: readonly EntryRow[];
-  /** Entries of earlier groups whose bodies are to be erased. */
+  /** The indexes of ledger entries from earlier groups whose bodies are to be erased. */
   readonly erased: readonly [index: number][];
   readonly journal: readonly JournalRow[];
 }
@@ -65,6 +72,7 @@ export class CommitGroup {
   readonly first: number;
   last: number;
   readonly #tenure: Tenure;
+  /** The commits in the binary form that the SQLite store uses too. `seal` decodes their ledger entries and journal rows. */
   readonly #packet: Packet;
   /** The last write of each record, because one statement may not change a row twice. */
   readonly #writes = new Map<string, RecordWrite>();
@@ -99,6 +107,8 @@ export class CommitGroup {
           entries.add(header, bodies.subarray(at, (at += view.getUint32(i * 4, true))));
         }
       },
+      // A commit has up to two journal rows: kind 0 for the inputs that are kept (`full`), and kind 1 for those that are dropped
+      // beyond a size limit (`window`). Its writes are stored in the first of them.
       onJournal: (commit, full, window, writes) => {
         if (full !== null) journal.push([this.first + commit, 0, full, writes]);
         if (window !== null) journal.push([this.first + commit, 1, window, full === null ? writes : EMPTY_BYTES]);
@@ -122,6 +132,10 @@ export class CommitGroup {
   }
 }
 
+/**
+ * Builds the rows of a group's ledger entries. An `erasure` entry lists entries whose bodies must be erased. Those in this group
+ * get a null body, and earlier ones are collected in `erased`.
+ */
 class EntryRows {
   readonly rows: EntryRow[] = [];
   readonly erased: [index: number][] = [];

@@ -1,8 +1,11 @@
 /**
- * Writes the commit groups of one or more hosts as a single SQL statement, which is atomic and holds no lock while the client is
- * paused. A group is written only if its host's row is exactly as this process left it. That check fences off a former owner of
- * the host, and makes a retry harmless. Rows carry their group's position `n` instead of the host's id, because two owners of one
- * host may share a statement.
+ * Writes groups of commits, of one or more hosts, as a single SQL statement. One statement is atomic, and holds no lock while the
+ * client is paused.
+ *
+ * A group is written only if its host's row is exactly as this process left it. That check (`fence`) keeps a former owner of the
+ * host from writing, and makes a retry harmless. All other rows are joined to the groups that passed it. They are joined by the
+ * group's position `n` rather than by the host's id, because a former and a current owner of one host may both have a group in
+ * the statement.
  */
 import { byteaArray } from './array-parameter.ts';
 import type { SealedGroup } from './commit-group.ts';
@@ -41,7 +44,10 @@ const sql = (condition: string): string => `
 
 // Both statements are prepared, because planning them takes longer than running them.
 export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('') };
-/** Skips a host that another transaction has locked, so that it neither delays the other groups nor causes a deadlock. */
+/**
+ * The statement for several groups. It skips a host that another transaction has locked, so that this host neither delays the
+ * other groups nor causes a deadlock.
+ */
 const COMMIT_GROUPS: Prepared = {
   name: 'skein_commit_groups',
   text: sql('AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))'),
@@ -58,7 +64,9 @@ export async function writeGroups(database: Queryable, groups: readonly SealedGr
 }
 
 function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
-  /** Returns one array with each row's group position, then one array per column. */
+  /**
+   * Transposes one kind of row into array parameters: first an array with each row's group position, then one array per column.
+   */
   const columns = (selectRows: (group: SealedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
     const rows = groups.flatMap(selectRows);
     const values = Array.from(types, (type, column) => {

@@ -7,7 +7,10 @@ export class Connector {
   readonly #pg: typeof Pg;
   readonly #servers: readonly ServerAddress[];
   readonly #config: () => Pg.ClientConfig;
-  /** For each server, the index in its `urls` that the next client uses. */
+  /**
+   * A server has up to two `urls`, one with TLS and one without. This is the index of the URL that each server's next client
+   * uses.
+   */
   readonly #choices: number[];
   /** The errors that caused a switch between TLS and plaintext. */
   readonly #switched = new WeakSet<object>();
@@ -28,12 +31,12 @@ export class Connector {
     };
     client.connection.on('error', onError).on('errorMessage', onError);
     client.once('connect', () => client.connection.off('errorMessage', onError));
-    return client.on('error', () => {}); // the next query reports it
+    return client.on('error', () => {}); // a connection error is reported by the next query instead
   }
 
   /**
-   * Calls `connect`, which must use a new client, and retries if the server rejected the transport and `sslmode` allows the
-   * other.
+   * Calls `connect`, which must use a new client each time. If the server rejected the choice of TLS or plaintext, and `sslmode`
+   * allows the other choice, it tries again. On failure it prefers an error that says more than that the server has no TLS.
    */
   async negotiate<T>(connect: () => Promise<T>): Promise<T> {
     const errors: unknown[] = [];

@@ -1,4 +1,7 @@
-/** A pool of connections to the PostgreSQL server that accepts writes. Every method rejects with `StoreError`. */
+/**
+ * A pool of connections to a PostgreSQL database. The URL may list several servers, and the pool connects to the primary, the one
+ * that accepts writes. Every method rejects with `StoreError`.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 import type * as Pg from 'pg';
@@ -14,6 +17,7 @@ import { type Prepared, Session } from './session.ts';
 const CONNECT_MS = 5000;
 const QUERY_MS = 30_000;
 const CONNECTIONS = 10;
+/** A request that takes this long is overdue, which may mean a failover or a dropped connection. */
 const OVERDUE_MS = 1000;
 const LIMIT_WAIT_MS = 300_000;
 const [RETRY_MS_FIRST, RETRY_MS_MAX] = [20, 1000];
@@ -28,8 +32,8 @@ export interface DatabaseOptions {
   /** The pool size, capped by the URL's `skein_pool_size`. Default: that parameter, or else 10. */
   readonly connections?: number;
   /**
-   * For long-running processes. If the server is at its connection limit, `open` calls this once and waits five minutes instead
-   * of five seconds. Setting it also makes the pool keep one idle connection.
+   * For long-running processes. If it is set and the server is at its connection limit, `open` calls it once and waits five
+   * minutes instead of five seconds. Setting it also makes the pool keep one idle connection.
    */
   readonly onConnectionLimit?: (detail: string) => void;
 }
@@ -45,15 +49,18 @@ export interface Queryable {
 export class Database implements Queryable {
   readonly #address: StoreAddress;
   readonly #connector: Connector;
+  /** Tracks which server is the primary. Its `search` probes all servers over new connections. */
   readonly #primary: Primary;
   readonly #pool: Pg.Pool;
   readonly #poolSize: number;
   readonly #queryMs: number;
+  /** The `Session` of each connection, which runs its statements. */
   readonly #sessions = new Map<Pg.Client, Session>();
   /** The connections in use, with the time they were taken. */
   readonly #busy = new Map<Pg.Client, number>();
   /** Reject functions of requests that are waiting for a connection. Closing the pool would otherwise leave them hanging. */
   readonly #waiting = new Set<(error: Error) => void>();
+  /** The timer that restores the pool's full size after `#pauseGrowth`. */
   #regrowth: NodeJS.Timeout | undefined;
 
   private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions) {
@@ -70,7 +77,7 @@ export class Database implements Queryable {
     }));
     const primary = new Primary(servers, connector, (probe) => this.#severDropped(probe));
     [this.#connector, this.#primary] = [connector, primary];
-    // The pool calls it with `new`.
+    // This must be a function rather than an arrow function, because the pool calls it with `new`.
     function Client(): Pg.Client {
       const client = connector.client(primary.current);
       primary.track(client);
@@ -118,7 +125,8 @@ export class Database implements Queryable {
   }
 
   /**
-   * Fails the overdue requests, so they can be retried. After a partition heals, TCP can take as long again to retransmit them.
+   * Destroys the connections of overdue requests, so that the requests fail and can be retried. After a network outage, TCP can
+   * take as long as the outage lasted to retransmit them.
    */
   dropOverdue(): void {
     for (const [client, since] of this.#busy) if (performance.now() - since >= OVERDUE_MS) sever(client);
@@ -134,6 +142,7 @@ export class Database implements Queryable {
 
   /** Runs `use` on a pooled connection. After any failure the connection is closed, which also rolls back its transaction. */
   async #withConnection<T>(isTransaction: boolean, use: (connection: Queryable) => Promise<T>): Promise<T> {
+    // While the request is overdue, keep checking whether another server has become the primary.
     const watch = setInterval(() => this.#primary.search(), OVERDUE_MS);
     let client: Pg.PoolClient | undefined;
     let hasFailed = true;
@@ -156,7 +165,10 @@ export class Database implements Queryable {
     }
   }
 
-  /** Tries each server in turn. If one is at its connection limit, it keeps retrying for `waitMs`. */
+  /**
+   * Takes a connection to the primary, trying each server in turn. If a server is at its connection limit, it keeps retrying for
+   * `waitMs`.
+   */
   async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<Session> {
     const deadline = performance.now() + waitMs;
     for (let round = 1; ; round++) {
@@ -199,6 +211,7 @@ export class Database implements Queryable {
     });
   }
 
+  /** Returns a connection's session. A new connection is first configured, and rejected if its server is a standby. */
   async #checkedWritable(client: Pg.PoolClient): Promise<Session> {
     const known = this.#sessions.get(client);
     if (known !== undefined) return known;
@@ -215,7 +228,11 @@ export class Database implements Queryable {
     }
   }
 
-  /** Closes silently dropped connections. Idle ones were probably dropped too and would each stall a request, so they also go. */
+  /**
+   * Destroys connections that the network has silently dropped, which `findDropped` detects by asking the server over `probe`. If
+   * there are any, the idle connections are destroyed too, because they were probably also dropped and would each stall a
+   * request.
+   */
   async #severDropped(probe: Pg.Client): Promise<void> {
     const dropped = await findDropped(probe, this.#sessions.values());
     if (dropped.length === 0) return;

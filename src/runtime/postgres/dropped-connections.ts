@@ -7,6 +7,10 @@ import type { Request, Session } from './session.ts';
 
 const SILENT_MS = 900; // a reply may be in flight, so two observations this far apart are needed
 const UPLOAD_BYTES_PER_MS_MIN = 128; // allows for upload time, since the server lists only fully received statements
+/**
+ * Selects the tags of the sessions whose statement the server is working on. A session is one connection, and its tag is an SQL
+ * comment that starts each of its statements. If the server does not track activity, all count as working.
+ */
 const WORKING = `
   SELECT tag FROM unnest($1::text[]) AS tag WHERE current_setting('track_activities') = 'off' OR EXISTS (
     SELECT FROM pg_stat_activity
@@ -15,7 +19,10 @@ const WORKING = `
 /** When the server was first seen not working on a request, and the bytes that its connection had received by then. */
 const suspects = new WeakMap<Request, { readonly since: number; readonly bytesRead: number }>();
 
-/** Returns the sessions whose statement or reply was lost. Detection takes two calls, about a second apart. */
+/**
+ * Returns the sessions whose statement or reply was lost. `probe` is a new connection to the same server. A session counts as
+ * dropped if two calls, about a second apart, both find the server not working on its request, and no bytes arrived in between.
+ */
 export async function findDropped(probe: Pg.Client, sessions: Iterable<Session>): Promise<Session[]> {
   const waiting = [...sessions].flatMap((session) => {
     const { request, socket } = session;

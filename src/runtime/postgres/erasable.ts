@@ -14,7 +14,7 @@ import { postgresSearch } from './search-tables.ts';
 
 const PAGE_ROWS = 5000;
 
-/** `owner` is the fleet, whose partitions in one database share their blobs. */
+/** `owner` is the name of the fleet. Its partitions in one database share their blobs, which are stored under that name. */
 export async function postgresErasable(
   database: Database,
   {
@@ -27,6 +27,7 @@ export async function postgresErasable(
   const query = 'SELECT id, name FROM skein.host WHERE realm = $1 AND host = $2';
   const [row] = await database.query<Pick<StoredHost, 'id' | 'name'>>(query, [place.realm, place.host]);
   const host: StoredHost = { ...place, ...row!, cipher };
+  // Reads the whole ledger or journal, one page per snapshot. A `Span` is the range of positions that is still to be read.
   async function* pages<Row>(read: (snapshot: Queryable, span: Span) => Promise<Block<Row>>): AsyncGenerator<readonly Row[]> {
     for (let after = WHOLE_LOG.after; after !== WHOLE_LOG.last;) {
       const span = { ...WHOLE_LOG, after };
@@ -55,6 +56,10 @@ export async function postgresErasable(
   };
 }
 
+/**
+ * Erases single inputs and writes (parts) from one journal row. `parts` has the row's incarnation, sequence and class, followed
+ * by the indexes of the parts to erase.
+ */
 async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedParts[number]): Promise<void> {
   const [incarnation, sequence, kind] = parts;
   const [where, place] = [

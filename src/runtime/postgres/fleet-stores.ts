@@ -15,7 +15,10 @@ export interface UnreachedRegion {
   readonly problem: string;
 }
 
-/** A partition's ledger head with its database. Its `id` is unique only within that database. */
+/**
+ * A partition's ledger head (its length and root as of the last commit), with the database that stores it. Its `id` is unique
+ * only within that database.
+ */
 export interface LocatedHead extends LedgerHead {
   readonly database: Database;
 }

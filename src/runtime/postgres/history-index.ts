@@ -1,7 +1,12 @@
 /**
- * Indexes the ledger and the journal in the background, so that commits pay nothing for it. One index row has the hashes of all
- * keys that a block of rows mentions, and readers scan the unindexed rows after the last block. It also trims the journal's
- * window, the inputs that are kept only up to a size limit.
+ * Indexes the ledger and the journal by the keys that they mention, such as message ids. It runs in the background, so that
+ * commits pay nothing for it. Each log is divided into blocks of consecutive rows, and one row of `history_block` has the hashes
+ * of all keys in a block. Readers scan the unindexed rows after the last block.
+ *
+ * It also trims the journal's window: the rows of a class above 0, which are kept only up to a size limit.
+ *
+ * A `Place` is a position in a log: [incarnation, commit] in the journal, and [0, index] in the ledger. A `Span` is the rows
+ * after the place `after`, up to and including `last`.
  */
 import { addEntryKeys, addInputKeys, hashIndexKey } from '../embedded/store/history-index.ts';
 import { WINDOW_BYTES_MAX } from '../embedded/store/history-keeper.ts';
@@ -23,7 +28,7 @@ export const LEDGER = 0 as const;
 export const JOURNAL = 1 as const;
 export type Log = typeof LEDGER | typeof JOURNAL;
 
-const BLOCK_ROWS = 335; // with one row of lookahead, exactly the first three pages of a cursor
+const BLOCK_ROWS = 335; // a block and one row of lookahead fill exactly three fetches of `streamRows` (16 + 64 + 256)
 const BLOCK_BYTES = 2 ** 20;
 const SPAN = 'after::float8[] AS after, last::float8[] AS last';
 
@@ -83,7 +88,10 @@ async function collectBlock<Row>(
   return { rows, last: span.last, isFull: false };
 }
 
-/** Returns the range to read next: the rest of the first block after `after` that may match, or else the unindexed rows. */
+/**
+ * Returns the span that a search should read next. That is the first block beyond `after` that may contain the wanted keys or
+ * times, or else the unindexed rows. The span never starts before `after`.
+ */
 export async function nextSpan(
   within: Queryable,
   { id }: StoredHost,
@@ -121,6 +129,7 @@ export async function indexHistory(database: Database, host: StoredHost, options
   await boundWindow(database, host, windowBytesMax);
 }
 
+/** Indexes the next block of a log. Returns false if there are not enough rows for a full block yet. */
 async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMax: number): Promise<boolean> {
   const span = { ...WHOLE_LOG, after: await indexedTo(database, host.id, log) };
   const keys = new Set<string>();
@@ -147,7 +156,10 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
   return true;
 }
 
-/** Deletes the window's rows in the oldest blocks, and records for each incarnation the last commit that was dropped. */
+/**
+ * Deletes the window's rows from the oldest blocks until the rest fits in `bytesMax`. For each incarnation, a marker row
+ * (sequence 0, class 1) records the last commit that was dropped.
+ */
 async function boundWindow(database: Database, { id }: StoredHost, bytesMax: number): Promise<void> {
   const excess = await database.query<Span>(
     `SELECT ${SPAN} FROM (

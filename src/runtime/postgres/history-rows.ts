@@ -1,6 +1,6 @@
 /**
- * Reads a fleet's logical hosts (one per partition) from PostgreSQL, and streams their ledger and journal rows in order, in
- * bounded memory.
+ * Reads the hosts of a fleet (one per partition) from PostgreSQL, and streams their ledger and journal rows in order, in bounded
+ * memory.
  */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
@@ -22,11 +22,17 @@ export interface StoredHost {
   readonly realm: string;
   readonly host: string;
   readonly name: string;
-  /** Needed to read content. Hashes and proofs do not need it, because they cover the stored bytes. */
+  /**
+   * Decrypts the content of entries and inputs, if the fleet is encrypted. Hashes and proofs do not need it, because they cover
+   * the stored bytes.
+   */
   readonly cipher?: StoreCipher | null;
 }
 
-/** A host's ledger length and root as of its last commit, and its newest signed checkpoint (`note`). */
+/**
+ * A host's ledger length and Merkle root as of its last commit, and its newest signed checkpoint (`note`). `isOpen` is true if a
+ * process has opened the host and not released it.
+ */
 export interface LedgerHead extends StoredHost {
   readonly length: number;
   readonly root: Uint8Array;
@@ -116,7 +122,10 @@ export type EntryRow = Pick<StoredEntry, 'index' | 'header' | 'bodyHash' | 'body
 export const ENTRIES: string =
   'SELECT e.index::float8 AS index, header, body_hash AS "bodyHash", body, leaf, nodes FROM skein.ledger_entry e WHERE host = $1';
 
-/** Converts a row to a ledger entry. A pruned entry has an empty header and no body. */
+/**
+ * Converts a row to a ledger entry. A pruned entry has an empty header and no body. `misfit` and `chain` apply only to SQLite
+ * stores.
+ */
 export function storedEntry({ realm, host }: StoredHost, row: EntryRow): StoredEntry {
   const isPruned = row.header.length === 0 && row.body === null;
   return { ...row, realm, host, misfit: null, chain: null, ...(isPruned ? { pruned: true } : {}) };

@@ -1,12 +1,15 @@
 /**
  * Writes and reads ledger segments. A segment is one table row with consecutive entries of a transaction, stored column by
- * column, so that an entry costs a copy instead of an insert and a row's hashes are computed in one batch. Writing also extends
- * the Merkle tree. Older segments are read from compressed archive blocks. Verification is in `ledger-check.ts`.
+ * column. So an entry costs a copy instead of an insert, and a row's hashes are computed in one batch. Writing also extends the
+ * Merkle tree. Older segments are read from compressed blocks in the `archive` table. Verification is in `ledger-check.ts`.
  *
- *   headers, body_hashes, leaves   96, 32 and 32 bytes per entry
- *   nodes                          32 bytes per inner node that an entry completes (the count follows from its index)
+ *   first, count                   the index of the row's first entry, and the number of entries
+ *   headers, body_hashes, leaves   96, 32 and 32 bytes per entry; a leaf is the hash of the other two
+ *   nodes                          32 bytes per inner tree node that an entry completes
  *   ends                           u32 little endian per entry: where its body ends in `bodies`; top bit set if erased
  *   bodies                         concatenated; an erased body takes no bytes
+ *
+ * `merkleNodesIn(n)` is the number of inner nodes that the first `n` entries complete, which locates an entry's nodes.
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
@@ -76,7 +79,9 @@ export class SegmentWriter {
   #bodies = Buffer.allocUnsafeSlow(64 * 1024);
   #count = 0;
 
-  /** `reached` is called whenever the ledger's length is a multiple of `every`. */
+  /**
+   * `log.range` is the Merkle tree to extend. `log.reached` is called whenever the ledger's length is a multiple of `log.every`.
+   */
   constructor(
     database: DatabaseSync,
     owner: Owner,
@@ -104,7 +109,10 @@ export class SegmentWriter {
     this.appendAll({ count: 1, lengths, headers: header, bodies: isErased ? EMPTY_BYTES : body });
   }
 
-  /** Appends several entries, copying their bytes. */
+  /**
+   * Appends several entries, copying their bytes. Each pass of the loop takes as many as fit in the current row. A row ends at
+   * the limit on entries or body bytes, and at each multiple of `#every`, so that `#reached` sees the tree at exactly that size.
+   */
   appendAll({ count, lengths, headers, bodies }: EntryBlock): void {
     const view = new DataView(lengths.buffer, lengths.byteOffset);
     let bodiesFrom = 0;
@@ -182,15 +190,16 @@ export class SegmentWriter {
 export interface StoredEntry extends LedgerEntry, Owner {
   /** A description of a structural defect in the entry's row, or null. */
   readonly misfit: string | null;
-  /** The hash chain value, which layout 1 has instead of Merkle nodes. */
+  /** The entry's hash chain value. Only a store with schema version (layout) 1 has it, instead of Merkle nodes. */
   readonly chain: Uint8Array | null;
-  /** Set if only the entry's leaf and nodes remain. */
+  /** Set if the entry was pruned, so that only its leaf and nodes remain. */
   readonly pruned?: true;
 }
 
 /**
- * Yields every entry in index order, including damaged ones, as views into its row. Unless `forVerifier` is given, pruned entries
- * are skipped and a block that cannot be decoded throws.
+ * Yields every entry in index order, including damaged ones, as views into its row. `layout` is the store's schema version. By
+ * default, pruned entries are skipped and a block that cannot be decoded throws. If `forVerifier` is given, pruned entries are
+ * yielded too, and such a block is reported to `onDamage`.
  */
 export function* storedEntries(
   database: DatabaseSync,
@@ -225,6 +234,7 @@ export function* storedEntries(
 
 const EMPTY_BYTES = new Uint8Array(0);
 
+/** Yields the entries of one row. A defect of the row as a whole is attached to its last entry, as `misfit`. */
 export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Generator<StoredEntry> {
   if (row.pruned) {
     const prunedFields = {
@@ -318,6 +328,7 @@ export function toSegmentRow(entries: readonly LedgerEntry[]): SegmentRow {
   };
 }
 
+/** The columns of a row that Merkle proofs need. */
 type PlaceRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>;
 
 function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
@@ -345,7 +356,10 @@ export class Segments {
   readonly #selectHashes: StatementSync;
   readonly #selectRowsAfter: StatementSync;
   readonly #updateBodies: StatementSync;
-  /** An LRU cache of blocks. Used only for leaves and nodes, which erasing and pruning never change. */
+  /**
+   * An LRU cache of decompressed archive blocks, by id. It is used only for leaves and nodes, which erasing and pruning never
+   * change.
+   */
   readonly #blocks = new Map<number, readonly PlaceRow[]>();
   #last: PlaceRow | null = null;
 

@@ -47,7 +47,10 @@ export interface SqliteStoreOptions {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** Enables the journal of inputs and writes. `full` keeps all inputs, and `contracts` follows each contract's setting. */
+  /**
+   * Enables the journal of inputs and writes. `full` keeps all inputs. With `contracts`, each message's contract decides whether
+   * it is journaled and for how long.
+   */
   readonly journal?: 'contracts' | 'full';
   /** Overwrites deleted and replaced data in the file. Set it for data that users may want erased. */
   readonly erases?: true;
@@ -55,16 +58,23 @@ export interface SqliteStoreOptions {
   readonly witness?: WitnessPlace;
   /** Shares one commit thread with other stores that set this. It suits many small stores, since a thread costs about 15 MB. */
   readonly sharedThread?: true;
-  /** Adds to the ledger the digest of each commit that sends a message to another host. */
+  /**
+   * If set, each commit that sends a message to another host also adds a digest (hash) of its journal rows to the ledger. Stores
+   * of fleets and flows (`DIGESTED_REALM`) do that for every commit.
+   */
   readonly digestsSent?: true;
 }
 
 type CommitDone = (error: StoreError | null, sequence: number) => void;
 type ReadDone = (error: StoreError | null, entries: readonly LedgerEntry[]) => void;
 
+/** Consecutive commits that are written as one transaction. */
 interface Group {
+  /** The commits in binary form. */
   readonly packet: Packet;
+  /** The sequence number of the first commit. */
   readonly first: number;
+  /** The callback of each commit, in order. */
   readonly dones: CommitDone[];
 }
 
@@ -83,12 +93,15 @@ function settle<T>(
   done?.(error, result);
 }
 
-/** The stores open in this process. The file's own ownership check only distinguishes processes. */
+/**
+ * The paths of the stores that are open in this process. The owner recorded in the file cannot detect a second opening by the
+ * same process.
+ */
 const filesOpen = new Set<string>();
 
 export class SqliteStore implements Store, Ledger, Journal {
   readonly survives: Survives = 'os-crash';
-  /** No earlier owner of the file was active after this time. */
+  /** When this object was created. No earlier owner of the file was active after this time. */
   readonly openedAt: number = Date.now();
   readonly #options: SqliteStoreOptions;
   #state: 'closed' | 'opening' | 'open' | 'closing' | 'failed' = 'closed';
@@ -100,6 +113,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   #inFlight: Group[] = [];
   #waiting: Group[] = [];
   #waitingBytes = 0;
+  /** Buffers that the commit thread has returned, for reuse. */
   #spare: ArrayBuffer[] = [];
   /** The records received so far while the store is opening. */
   #loaded: StoredWrite[] = [];
@@ -110,8 +124,9 @@ export class SqliteStore implements Store, Ledger, Journal {
   readonly #reads = new Map<number, ReadDone>();
   readonly #recordReads = new Map<number, RecordsRead>();
   #nextRead = 1;
+  /** The inputs to journal with the next commit. */
   #inputs = new PendingInputs();
-  /** Set once the store is open. */
+  /** Where the next ledger entry goes. Set once the store is open. */
   #ledger: LedgerEnd | null = null;
 
   constructor(options: SqliteStoreOptions) {
@@ -119,6 +134,10 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#options = { ...options, path: resolve(options.path) };
   }
 
+  /**
+   * Opens the store under a new incarnation, and loads all records except those of the `cold` tables. A store that is already
+   * open is closed first. If `close` is called in the meantime, the opening fails.
+   */
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
     assert(!this.#isOpening, `the store ${this.#options.path} is already being opened`);
     this.#isOpening = true;
@@ -134,8 +153,8 @@ export class SqliteStore implements Store, Ledger, Journal {
     if (this.#state === 'open') this.#close(() => this.#open(opened, cold));
     else if (failure?.code !== 'full') this.#open(opened, cold);
     else {
-      // After a full disk, require some free space. Otherwise the store would open, and work would rerun only to fail at its
-      // commit.
+      // The last failure was a full disk, so require some free space. Otherwise the store would open, and work would run again
+      // only to fail at its commit.
       statfs(dirname(this.#options.path), (error, disk) => {
         if (error === null && disk.bavail * disk.bsize < FREE_BYTES_MIN) opened(failure, null);
         else this.#open(opened, cold);
@@ -180,6 +199,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     thread.on('exit', (code) => onThreadGone(`ended with code ${code}`));
   }
 
+  /** Adds a handled input to the journal of the next commit. `keep` is the retention that its contract asks for. */
   record(input: JournalInput, keep: JournalClass): void {
     if (this.#options.journal !== undefined) this.#inputs.add(input, this.#options.journal === 'full' ? 'full' : keep);
   }
@@ -355,6 +375,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     done?.(error, opened);
   }
 
+  /** Terminates the commit thread, and fails every pending commit and read. The store can then be opened again. */
   #fail(error: StoreError): void {
     const thread = this.#thread!;
     const groups = [...this.#inFlight, ...this.#waiting];

@@ -43,14 +43,14 @@ export class StoreReader {
     }
   }
 
-  /** Keeps one connection open until `release`. Call it while the store is open. */
+  /** Makes later reads share one connection, until `release`. Call it only while the host has the store open. */
   hold(): void {
     this.#isHeld = true;
   }
 
   /**
-   * Closes the connection, so that later reads each open their own. Call it before the store opens or closes: opening releases
-   * this process's file locks, and only the last connection to close removes the write-ahead log.
+   * Closes the connection, so that later reads each open their own. Call it before the host opens or closes the store. Opening
+   * the store releases this process's locks on the file. When it is closed, only the last connection removes the write-ahead log.
    */
   release(): void {
     this.#isHeld = false;

@@ -1,10 +1,10 @@
 /**
  * The witness of a machine's ledgers: a small SQLite file with its own key, shared by hosts and kept outside their stores. It
- * countersigns a checkpoint only if the ledger extends the one that it countersigned last. The check runs under the file's lock,
- * so of two conflicting histories (a "split") at most one is countersigned.
+ * countersigns a checkpoint only if that extends the last checkpoint it countersigned for the same ledger. The check runs under
+ * the file's lock, so of two conflicting histories (a "split") at most one is countersigned.
  *
  * It keeps the newest checkpoint of each ledger and signs one root over all of them. The machine's owner can still replace the
- * witness, which only a copy of its checkpoints saved elsewhere can reveal.
+ * witness, and only a copy of its checkpoints saved elsewhere can reveal that.
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -25,6 +25,13 @@ const FORMAT = 1;
 const LOCK_WAIT_MS = 2000; // others hold the lock for one disk sync; on timeout, the next checkpoint retries
 export const WITNESS_NAME = 'skein/witness';
 
+/**
+ * A `note` is the signed text of a checkpoint, and an `origin` is the line in it that identifies the ledger.
+ *
+ * - `log` has the newest countersigned note of each ledger.
+ * - `split` has each pair of conflicting notes, as evidence.
+ * - `fleet` has one note with the root over all rows of `log`. Here "fleet" means all of these ledgers.
+ */
 const TABLES = `
 CREATE TABLE log (origin TEXT PRIMARY KEY, name TEXT NOT NULL, note TEXT NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE split (
@@ -53,6 +60,7 @@ export type Witnessed =
 export class WitnessFile {
   readonly #path: string;
   readonly #database: DatabaseSync;
+  /** Countersigns the checkpoints of ledgers. `#signer` has the same key, and signs the witness's own root. */
   readonly #cosigner: NoteSigner;
   readonly #signer: NoteSigner;
 
@@ -150,8 +158,8 @@ export function readWitness(path: string): WitnessReading | null {
 }
 
 /**
- * Throws `NewerStoreError` if a later version wrote the witness. Other errors are ignored, since they must not stop a host
- * opening.
+ * Throws `NewerStoreError` if a later version of Skein wrote the witness. Other errors are ignored, because they must not prevent
+ * a host from opening.
  */
 export function refuseNewerWitness(path: string): void {
   if (statSync(path, { throwIfNoEntry: false }) === undefined) return;

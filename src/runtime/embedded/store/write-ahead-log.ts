@@ -1,13 +1,16 @@
 /**
- * Syncs and checkpoints the write-ahead log (WAL) of a busy store. SQLite's own checkpoint would stall commits (about 100 ms for
- * 16 MiB, mostly for the sync), so this class checkpoints in small steps between commits. It preserves SQLite's invariant that
- * the WAL restarts only after all of it has been copied to the database file and that file is synced.
+ * Syncs and checkpoints SQLite's write-ahead log (WAL) for a busy store. Here a checkpoint means copying pages from the WAL to
+ * the database file, after which the WAL can restart from its beginning.
  *
- *   commits  ──a──b──c─────d──e──f────────────g──▶
- *   pin              a read transaction at c: nothing after c is copied, and the WAL cannot restart
- *   copy                once c is durable in the WAL, pages up to c are copied to the database file,
- *                       which is synced in the background; then pin at f, copy, and so on
- *   finish              after many steps, SQLite checkpoints the small remainder with its own syncs
+ * SQLite's own checkpoint would stall commits (about 100 ms for 16 MiB, mostly for the sync), so this class checkpoints in small
+ * steps between commits. It preserves SQLite's invariant that the WAL restarts only after all of it has been copied to the
+ * database file and that file is synced. A cycle has these steps:
+ *
+ * 1. Pin: open a read transaction at the latest commit. While it is open, SQLite copies nothing newer, and the WAL cannot
+ * restart.
+ * 2. Copy: once that commit is durable in the WAL, copy the pages up to it, and sync the database file in the background. Commits
+ * continue meanwhile. Then pin again at a later commit, and so on.
+ * 3. Finish: after many such steps, release the pin and let SQLite checkpoint the small remainder with its own syncs.
  */
 import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
@@ -18,8 +21,8 @@ const COPY_STEPS = 32; // copy steps per restart, so each delays commits by abou
 const REMAINDER_DIVISOR = 8; // SQLite finishes once at most an eighth remains, which takes about 5 ms
 const COMMIT_PAGES = 6; // pages changed by the smallest transaction, apart from its records and entries
 const PAGE_BYTES = 4096;
-const DENSITY_MIN = 1 / 8; // limits an underestimated step to eight times its normal length
-const INLINE_SYNC_MS_MAX = 1; // below this, waiting for the sync is cheaper than two thread switches
+const DENSITY_MIN = 1 / 8; // the lowest `#density`; if that estimate is wrong, a step is at most eight times too long
+const INLINE_SYNC_MS_MAX = 1; // a faster sync is done synchronously, which is cheaper than two thread switches
 
 /**
  * Syncs a database file before it is opened for writing. A host killed during a checkpoint may have left unsynced pages, and the
@@ -33,6 +36,7 @@ export function syncLeftovers(path: string): void {
 }
 
 interface WriteAheadLogOptions {
+  /** The size in pages at which the WAL should restart. Default: `CHECKPOINT_PAGES`. */
   readonly foldPages?: number;
   readonly inlineSyncMsMax?: number;
   /** Replaced by tests that simulate a power failure. */
@@ -44,16 +48,17 @@ export class WriteAheadLog {
   readonly #path: string;
   readonly #checkpointPages: number;
   readonly #syncFile: NonNullable<WriteAheadLogOptions['syncFile']>;
+  /** The descriptor of the WAL. `#file` is that of the database file, and `#reader` is the connection that holds the pin. */
   readonly #log: number;
   #file: number | null = null;
   #reader: DatabaseSync | null = null;
-  /** Estimated pages written since the last pin. `#allPages` counts since the WAL restarted. */
+  /** The estimated number of pages written since the last pin. */
   #pages = 0;
+  /** The estimated number of pages written since the WAL restarted. */
   #allPages = 0;
-  /**
-   * `#allPages` if every record had changed a separate page. `#density` is the fraction of this that the last checkpoint found.
-   */
+  /** The worst case for `#allPages`, in which every record changes a separate page. */
   #worstPages = 0;
+  /** The ratio of actual pages to the worst case, as measured at the last checkpoint. Estimates are scaled by it. */
   #density = 1;
   readonly #inlineSyncMsMax: number;
   /** Moving average of the time that a sync takes. */
@@ -67,7 +72,8 @@ export class WriteAheadLog {
   #failure: Error | null = null;
 
   /**
-   * Takes over syncing for a connection that SQLite synced until now. SQLite has no lock on the WAL file, so opening it is safe.
+   * Takes over syncing from SQLite for this connection. Opening our own descriptor of the WAL is safe, because SQLite holds no
+   * lock on that file that closing the descriptor could release.
    */
   constructor(database: DatabaseSync, path: string, options: WriteAheadLogOptions = {}) {
     const { foldPages = CHECKPOINT_PAGES, syncFile = fdatasync, inlineSyncMsMax = INLINE_SYNC_MS_MAX } = options;
@@ -81,7 +87,7 @@ export class WriteAheadLog {
     this.#log = openSync(`${path}-wal`, 'r+');
   }
 
-  /** Call after each transaction. */
+  /** Adds a transaction to the page estimates. Call it after each transaction. */
   wrote(records: number, bytes: number): void {
     const pages = COMMIT_PAGES + records + Math.ceil(bytes / PAGE_BYTES);
     this.#worstPages += pages;
@@ -89,7 +95,10 @@ export class WriteAheadLog {
     this.#allPages += pages * this.#density;
   }
 
-  /** Calls back when every transaction so far is durable. On a fast disk, it does so synchronously. */
+  /**
+   * Calls back when every transaction so far is durable. On a fast disk, it does so synchronously. If enough pages have
+   * accumulated, it also pins the WAL before the sync and copies the pages after it.
+   */
   sync(done: (error: Error | null) => void): void {
     const copies = this.#pages >= this.#checkpointPages / COPY_STEPS && !this.#isSyncingFile && this.#pin();
     const pinCount = this.#pinCount;
@@ -97,7 +106,8 @@ export class WriteAheadLog {
     const synced = (error: Error | null): void => {
       this.#syncMs += (performance.now() - start - this.#syncMs) / 4;
       done(error ?? this.#failure);
-      // `done` may have moved the pin to pages that are not durable yet, or closed the log.
+      // Check that the pin is unchanged. The `done` callback may have closed the log, or started another sync that moved the pin
+      // to pages that are not durable yet.
       if (copies && error === null && this.#isPinned && pinCount === this.#pinCount) this.#copy();
     };
     if (this.#syncMs >= this.#inlineSyncMsMax) return fdatasync(this.#log, synced);
@@ -144,7 +154,7 @@ export class WriteAheadLog {
     } catch {
       return false;
     }
-    // No write can happen between the two transactions.
+    // Move the pin by ending one read transaction and beginning another. No write can happen in between.
     this.#reader.exec(`${this.#isPinned ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`);
     this.#isPinned = true;
     this.#pinCount += 1;
@@ -152,6 +162,10 @@ export class WriteAheadLog {
     return true;
   }
 
+  /**
+   * Copies the pages up to the pin, and syncs the database file in the background. Then it finishes the cycle if the WAL is long
+   * enough and little remains to be copied.
+   */
   #copy(): void {
     if (!this.#checkpoint('OFF')) return;
     this.#isCopied = true;
@@ -175,7 +189,8 @@ export class WriteAheadLog {
     try {
       this.#database.exec(`PRAGMA synchronous = ${synchronous}`);
       const frames = Number(this.#database.prepare('PRAGMA wal_checkpoint(PASSIVE)').get()!['log']);
-      // Neighbouring records share pages. Without this correction, a busy store would checkpoint and sync after every group.
+      // Measure the density. Neighbouring records share pages, so the worst case is far too high. Without this correction, a busy
+      // store would checkpoint and sync after every transaction.
       if (frames > 0 && this.#worstPages > 0) this.#density = Math.min(1, Math.max(DENSITY_MIN, frames / this.#worstPages));
       return true;
     } catch {

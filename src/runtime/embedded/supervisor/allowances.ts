@@ -1,8 +1,11 @@
 /**
- * Enforces limits on the memory, processes and open files of supervised programs. Usage is sampled four times a second and summed
- * per account, the party that it is charged to. If an account is over its limit, its newest program is killed, and may be retried
- * if the account was shared. A program can exceed its limit between samples. If memory runs out first, the kernel kills a program
- * rather than the host.
+ * Enforces limits on the memory, processes and open files of supervised programs. Each program is charged to some accounts. An
+ * account is identified by `scope` and `who`, and its limits are its `allowance`. Usage is sampled four times a second and summed
+ * per account.
+ *
+ * If an account is over its limit, its newest program is killed. That program may be retried if other programs were using the
+ * account too. A program can exceed its limit between samples. If memory runs out first, the kernel kills a program rather than
+ * the host.
  */
 import { writeFileSync } from 'node:fs';
 import type { work } from '../../../core/contracts/index.ts';
@@ -11,17 +14,24 @@ import { type ResourceUsage, measureUsage } from './process-table.ts';
 
 const SAMPLE_MS = 250; // a program that allocates 2 GB/s overshoots by 0.5 GB before it is seen
 const WATCHED_RESOURCES = ['memory', 'processes', 'files'] as const;
-const OOM_SCORE_ADJ = '500'; // on a scale to 1000; other processes have 0
+// Makes the kernel's out-of-memory killer prefer these programs; the default is 0 and the maximum 1000.
+const OOM_SCORE_ADJ = '500';
 
 export interface WatchedProgram {
   readonly pid: number;
   readonly execution: string;
   readonly accounts: readonly Account[];
-  /** Called when the program must be killed. `shared` is true if others use the same account, so that it is not at fault. */
+  /**
+   * Called when the program must be killed. `over` describes the exceeded limit. `shared` is true if other programs use the same
+   * account, in which case this program is not at fault.
+   */
   over(over: work.Over, shared: boolean): void;
 }
 
-/** Returns the program to kill for each account that is over its limit. `running` must be in order of starting. */
+/**
+ * Returns the program to kill for each account that is over its limit. `running` must be in order of starting, and `uses` is each
+ * program's usage by pid.
+ */
 export function findOverLimit<T extends Pick<WatchedProgram, 'pid' | 'accounts'>>(
   running: readonly T[],
   uses: ReadonlyMap<number, ResourceUsage>,

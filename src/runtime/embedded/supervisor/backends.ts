@@ -1,6 +1,12 @@
 /**
- * Builds the command line that starts a program in a Linux sandbox with a given mount plan, using util-linux or bubblewrap. The
- * util-linux chain is:
+ * Builds the command line that starts a program in a Linux sandbox, using util-linux or bubblewrap. In `full` mode, the program
+ * sees a read-only root with the mounts of a plan (from `mount-plan.ts`) on top. Each entry of the plan has a kind:
+ *
+ * - `writable`, `read-only`: a bind mount of `source`
+ * - `layer`: an overlay, which accepts writes without changing the real directory
+ * - `hidden`, `temp`: empty, and read-only or writable respectively
+ *
+ * The util-linux chain is:
  *
  *   setpriv (dies with the supervisor) ─▶ unshare (mount, pid and network namespaces)
  *   ─▶ sh (mounts the plan and a private /dev) ─▶ drop all capabilities ─▶ sh as pid 1 ─▶ the program
@@ -15,6 +21,7 @@ import { escapeMountPath, type Mount } from './mount-table.ts';
 export interface Backend {
   /** `plain` is util-linux as root, `user` is util-linux in a user namespace, and `bwrap` is bubblewrap. */
   readonly kind: 'plain' | 'user' | 'bwrap';
+  /** The path of each program that is used, such as `unshare`, by name. */
   readonly tools: Readonly<Record<string, string>>;
   /** The shell command that brings up loopback in a new network namespace. Empty if no installed tool can. */
   readonly loopback: string;
@@ -25,8 +32,9 @@ export interface Backend {
 export interface Launch {
   readonly cwd: string;
   readonly sandbox: Sandbox;
-  /** Empty unless the mode is `full`. */
+  /** The mounts to create. Empty unless the sandbox's mode is `full`. */
   readonly plan: readonly PlannedMount[];
+  /** The machine's existing mounts. One that another mount covers is not `reachable`. */
   readonly mounts: readonly Mount[];
   /** A directory with the file `empty` and a template `dev` directory (see `DEVICES` and `DEVICE_LINKS`). */
   readonly fixtures: string;
@@ -43,6 +51,7 @@ export const DEVICE_LINKS: Readonly<Record<string, string>> = {
   ptmx: 'pts/ptmx',
 };
 const KEPT_FLAGS: ReadonlySet<string> = new Set('nosuid nodev noexec noatime nodiratime relatime'.split(' '));
+/** Where a temporary tmpfs is mounted to assemble the sandbox's mounts. The private /dev covers it afterwards. */
 const STAGE = '/dev/shm';
 
 // The script that runs as pid 1, without capabilities. It writes a line to fd 3 once the sandbox is ready, so an exit without
@@ -83,7 +92,8 @@ function dropPrivileges({ kind, tools }: Backend, init: string): string {
   const drop = `${tools.setpriv} --no-new-privs --inh-caps=-all --ambient-caps=-all`;
   const inner = `/bin/sh -c ${singleQuoted(init)} skein-init "$@"`;
   if (kind === 'plain') return `exec ${drop} --bounding-set=-all -- ${inner}`;
-  // A second user namespace restores the user's id (some agents refuse to run as root) and locks every mount of the first.
+  // A second user namespace restores the user's own id, because some agents refuse to run as root. It also makes the kernel lock
+  // every mount of the first namespace against changes.
   const secondNamespace = `exec ${tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
   return `${secondNamespace} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
 }
@@ -91,16 +101,24 @@ function dropPrivileges({ kind, tools }: Backend, init: string): string {
 const bind = (from: string, to: string, how = 'rbind'): string =>
   `${escapeMountPath(from)} ${escapeMountPath(to)} none ${how} 0 0`;
 
-/** Returns a read-only remount entry. It repeats the known flags, because a user namespace may not clear them. */
+/**
+ * Returns an fstab line that remounts a path read-only. It repeats the mount's current flags, because a user namespace may not
+ * clear them.
+ */
 function readOnly(path: string, flags: string): string {
   const kept = flags.split(',').filter((flag) => KEPT_FLAGS.has(flag));
-  // `mount -a` skips an entry for `/`.
+  // `mount -a` skips an entry for `/`, so that is written as `/.`.
   return `read-only ${path === '/' ? '/.' : escapeMountPath(path)} none ${['remount', 'bind', 'ro', ...kept].join(',')} 0 0`;
 }
 
 /**
- * Returns commands that prepare a staging tmpfs and write an fstab with three phases: bind the writable sources into the stage,
- * make the machine's mounts read-only, and mount the plan. One `mount -a` then applies it, since each process would cost 2 ms.
+ * Returns commands that mount the staging tmpfs and write an fstab into it. One `mount -a` later applies the whole fstab, because
+ * a process for each mount would cost 2 ms. Its lines are in four phases:
+ *
+ * 1. `before`: bind the writable sources into the stage, while they are still writable.
+ * 2. `readOnlyRemounts`: make the machine's mounts read-only.
+ * 3. `after`: bind the read-only sources into the stage, and assemble the private /dev.
+ * 4. `placed`: mount each entry of the plan at its final path.
  */
 function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): string[] {
   const [before, readOnlyRemounts, after, placed]: [string[], string[], string[], string[]] = [[], [], [], []];
@@ -117,6 +135,7 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     phase.push(bind(source, at));
     return at;
   };
+  // The stage directory behind each empty entry, in which the mount points of the entries below it must be created.
   const backing = new Map<PlannedMount | undefined, string>();
   const parents = new Set(plan.map((entry) => entry.parent));
   // A writable directory with no other entry above or below it is simply bound onto itself.
@@ -136,6 +155,8 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
       placed.push(bind(bindIntoStage(after, entry.source, isDirectory), path));
     } else if (entry.kind === 'layer') {
       const { cache } = entry;
+      // A build cache (`cache`) has an optional `seed` directory on top of the real one, and its writes go to `scratch` on disk.
+      // The writes of any other overlay stay in the stage.
       const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) => bindIntoStage(after, source));
       const scratch = cache === undefined ? `${STAGE}/layer${index}` : bindIntoStage(before, cache.scratch);
       if (cache === undefined) for (const name of ['upper', 'work']) create(`${scratch}/${name}`, true);
@@ -161,8 +182,8 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     `devpts ${dev}/pts devpts newinstance,ptmxmode=0666,mode=620 0 0`,
     bind(`${STAGE}/shm`, `${dev}/shm`, 'bind'),
   );
-  // Real root can write /proc/sys even without capabilities. In a user namespace, the rest of /proc must stay writable for the id
-  // map.
+  // Make the kernel's settings read-only, because real root can write /proc/sys even without capabilities. In a user namespace,
+  // the rest of /proc must stay writable so that the second namespace can write its id map.
   if (backend.kind === 'user') placed.push(bind('/proc/sys', '/proc/sys'));
   placed.push(readOnly(backend.kind === 'user' ? '/proc/sys' : '/proc', 'nosuid,nodev,noexec,relatime'), bind(dev, '/dev'));
   const { mount, mkdir } = backend.tools;
@@ -176,8 +197,9 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
 }
 
 /**
- * Returns commands that apply the fstab and verify the result. `mount -a` silently skips what it considers mounted, and a mount
- * may have appeared since the mount table was read. A mount may stay writable only if the plan says so or it is unreachable.
+ * Returns commands that apply the fstab and then check /proc/self/mountinfo for unexpected writable mounts. The check is needed
+ * because `mount -a` silently skips what it considers mounted, and a mount may have appeared since the mount table was read. A
+ * mount may stay writable only if the plan says so or it is unreachable.
  */
 function applyMountsCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
   const pattern = (path: string): string => escapeMountPath(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');

@@ -1,8 +1,11 @@
 /**
  * The host's client for the process supervisor, a separate process that starts all programs and kills them if the host dies. The
- * client starts the supervisor, exchanges frames with it, and restarts it if it is killed. Programs in flight then end as
- * `cancelled` or `not-started` with `retryable` set. That happens only after the new supervisor has killed their process groups,
- * so a retry never runs in a directory where the first attempt is still active.
+ * client starts the supervisor, exchanges frames with it (see `wire.ts`), and restarts it if it is killed. One run of a program
+ * is called an execution.
+ *
+ * If the supervisor is killed, the executions in flight end as `cancelled` or `not-started`, with `retryable` set. They end only
+ * after the new supervisor has killed their process groups, so a retry never runs in a directory where the first attempt is still
+ * active.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -41,7 +44,9 @@ export interface SupervisorOptions {
   readonly graceMs?: number;
   /** Called after a killed supervisor was replaced, with the leftover processes that its successor killed. */
   readonly onRestart?: (cleaned: CleanupCounts) => void;
-  /** Called on a halt, whether it came through the halt record or the control socket. */
+  /**
+   * Called when the supervisor is halted, whether through the halt record (the shared file of halt orders) or its control socket.
+   */
   readonly onHalt?: (why: string) => void;
   /** The halt record to watch. Without it, only the control socket and the host can halt the supervisor. */
   readonly halt?: HaltWatchSettings;
@@ -55,7 +60,7 @@ export interface SupervisorClient {
    * Path of the control socket. It accepts the line `{"verb":"halt"}` or `{"verb":"status"}` and replies with one line of JSON.
    */
   readonly socket: string;
-  /** The processes of an earlier host that the first supervisor found and killed. */
+  /** The number of processes that an earlier host left running, and that the first supervisor found and killed. */
   readonly cleaned: CleanupCounts;
   readonly halted: boolean;
   status(): Promise<SupervisorStatus>;
@@ -65,13 +70,17 @@ export interface SupervisorClient {
   close(): Promise<void>;
 }
 
+/** An execution that has not ended yet. */
 interface Pending {
   readonly options: ExecOptions;
   readonly stdout: Buffer[];
   readonly stderr: Buffer[];
   readonly began: number;
   started: boolean;
-  /** Bytes of streamed output that were consumed but not yet acknowledged. */
+  /**
+   * Bytes of streamed output that were consumed but not yet acknowledged with a `credit` message. The supervisor pauses a
+   * program's output while too much is unacknowledged.
+   */
   owed: number;
   resolve(result: ExecResult): void;
 }
@@ -84,10 +93,10 @@ interface SupervisorProcess {
 
 const GRACE_MS = 2_000;
 const SOCKET_PATH_BYTES_MAX = 103; // the limit on macOS is 104 including the terminator, and on Linux 108
-const STARTS_MAX = 3; // retries cover a start that was killed; a real error fails every time
-const RESTARTS_MAX = 5; // per window; prevents a crash loop
+const STARTS_MAX = 3; // attempts at the first launch, in case the supervisor is killed while it starts
+const RESTARTS_MAX = 5; // per `RESTARTS_WINDOW_MS`; prevents a crash loop
 const RESTARTS_WINDOW_MS = 60_000;
-const UNRESPONSIVE_MS = 30_000; // beyond a program's timeout and grace period; a supervisor still silent is stuck
+const UNRESPONSIVE_MS = 30_000; // a supervisor that is silent this long after a program's timeout and grace period is stuck
 const LAUNCH_MS_MAX = 15_000; // a start normally takes 0.1 s
 const INHERITED: ReadonlySet<string> = new Set(
   'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
@@ -100,7 +109,10 @@ const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=1', '--no-opt', '-
 // The supervisor's entry point: `.ts` in the source tree and `.js` in the published package.
 const entry: string = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './main.ts' : './main.js', import.meta.url));
 
-/** The path depends only on the record, so a new supervisor replaces the socket that a killed one left. */
+/**
+ * Returns the path of the control socket, creating its private directory. The name depends only on the path of the process
+ * record, so a new supervisor replaces the socket that a killed one left.
+ */
 function socketPath(directory: string, record: string): string {
   const path = join(directory, `w-${createHash('sha256').update(record).digest('hex').slice(0, 12)}.sock`);
   if (Buffer.byteLength(path) > SOCKET_PATH_BYTES_MAX) {
@@ -126,7 +138,9 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
   let halted = false;
   let closing = false;
   let fatalError = '';
+  // The running supervisor, or null while there is none.
   let live: SupervisorProcess | null = null;
+  // Resolves once a restart in progress has finished.
   let ready: Promise<void>;
 
   const send = (message: ToSupervisor): void => void (live?.channel.writable === true && live.channel.write(jsonFrame(message)));
@@ -173,6 +187,8 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     }
   };
 
+  // Handles a frame of program output. `live` and `liveErrors` frames are streamed stdout and stderr. The other kinds carry the
+  // collected output at the end.
   const onBytes = (kind: number, id: number, bytes: Buffer): void => {
     const execution = pending.get(id);
     if (kind === FRAME.live || kind === FRAME.liveErrors) {
@@ -260,6 +276,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     });
   };
 
+  // Starts a new supervisor. After too many restarts it gives up and sets `fatalError`, which fails all later executions.
   const relaunch = async (stderrText: string): Promise<void> => {
     for (;;) {
       const now = performance.now();
@@ -316,7 +333,8 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     const cancel = (): void => send({ verb: 'cancel', id });
     signal?.addEventListener('abort', cancel, { once: true });
     const deadlineMs = given.timeoutMs + (options.graceMs ?? GRACE_MS) + UNRESPONSIVE_MS;
-    const watchdog = setTimeout(() => live?.child.kill('SIGKILL'), deadlineMs); // its successor kills the programs that it started
+    // Kills a stuck supervisor, whose successor then kills its programs.
+    const watchdog = setTimeout(() => live?.child.kill('SIGKILL'), deadlineMs);
     const result = await new Promise<ExecResult>((resolve) => {
       pending.set(id, { options: given, stdout: [], stderr: [], began, started: false, owed: 0, resolve });
       live?.channel.write(frame);

@@ -20,6 +20,7 @@ import { sandboxed } from './sandbox.ts';
 import type { HeldProcess } from './shell-pool.ts';
 import { CREDIT_BYTES, type ExecutionOutcome, FRAME, type StartRequest } from './wire.ts';
 
+/** What the supervisor provides to an execution (one run of a program). */
 export interface ExecutionContext {
   readonly run: string;
   readonly execution: string;
@@ -27,12 +28,14 @@ export interface ExecutionContext {
   /** A directory for named pipes, which are unlinked as soon as they are open. */
   readonly pipes: string;
   readonly graceMs: number;
+  /** Enforces limits on memory, processes and open files. */
   readonly allowances: AllowanceWatch;
   /**
    * Tells the host that the program is about to run. Resolves once the message is written, so it arrives even if this process
    * dies.
    */
   readonly started: () => Promise<void>;
+  /** Streams a chunk of output to the host. `kind` is its frame kind, which distinguishes stdout from stderr. */
   readonly live: (kind: number, chunk: Buffer) => void;
   readonly ended: (ending: ExecutionOutcome, stdout: Buffer, stderr: Buffer) => void;
 }
@@ -43,17 +46,21 @@ export interface Execution {
   readonly pid: number;
   readonly start: string;
   readonly runningMs: number;
+  /** Acknowledges streamed output. Reading pauses while more than `CREDIT_BYTES` are unacknowledged. */
   credit(bytes: number): void;
   /** Sends SIGTERM or the request's `stopSignal`, and SIGKILL after the grace period. */
   stop(why: ExecutionOutcome['ended']): void;
   /** Sends SIGKILL immediately. The last argument is true if the program is not at fault, so that the caller may retry it. */
   kill(why: ExecutionOutcome['ended'], error?: string, retry?: boolean): void;
   /**
-   * Kills the program because of a halt or a dead host. A program that may have redeemed its refresh token first gets a moment to
-   * save the new one, or the user would be logged out. Resolves when the signal is sent.
+   * Kills the program because of a halt or a dead host. An agent CLI may be in the middle of refreshing the user's OAuth login,
+   * whose old token works only once. It then gets a moment to save the new token, or the user would be logged out. Resolves when
+   * the signal is sent.
    */
   interrupt(error: string): Promise<void>;
-  /** Runs the sandbox's cleanup for a killed program now, for a supervisor that exits without waiting for the program. */
+  /**
+   * Runs the sandbox's cleanup immediately. The supervisor calls it for killed programs when it exits without waiting for them.
+   */
   abandon(): void;
 }
 
@@ -64,7 +71,7 @@ const SETUP_ATTEMPTS_MAX = 4; // a concurrent mount change fails a sandbox setup
 const COMMAND_CHARACTERS_MAX = 500; // the command is stored in the record for display only
 // How long to read output after the group has ended. The pipes close sooner unless an escaped process keeps them open.
 const DRAIN_MS_MAX = 1_000;
-const REFRESH_MS_MAX = 2_000; // within the 2.5 s in which a halt must take effect
+const REFRESH_MS_MAX = 2_000; // the longest wait for a login refresh; a halt must take effect within 2.5 s
 const REFRESH_POLL_MS = 5;
 
 let pool: Promise<typeof import('./shell-pool.ts')> | undefined;
@@ -110,6 +117,7 @@ function resolveExecutable(request: StartRequest): Command {
   return path === undefined ? { ok: false, why: `${command}: not found on PATH` } : { ok: true, path };
 }
 
+/** Returns the content of the login files that the program is expected to refresh, as one string to compare. */
 function readLogins({ refresh }: StartRequest): string {
   return JSON.stringify(
     refresh?.files.map((file) => {
@@ -132,22 +140,27 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   let leader = 0;
   let exited = false;
   let output: readonly Readable[] = [];
+  // The leader's start time, which distinguishes it from a later process with the same pid. Empty until it is known.
   let start = '';
+  // Why the supervisor stopped the program or could not start it. Null if neither happened. The first reason wins.
   let why: ExecutionOutcome['ended'] | null = null;
   let error = '';
   let retryable = false;
+  // The resource limit that was exceeded, if any.
   let over: ExecutionOutcome['over'];
   let watched: WatchedProgram | null = null;
   let credit = CREDIT_BYTES;
-  let ran = !isSandboxed(request); // a sandbox reports this on fd 3
+  let ran = !isSandboxed(request); // true once any sandbox is ready, which it reports on fd 3
   let finished = false;
   /** Cleans up what the sandbox keeps outside its namespaces, and returns a description of any failure. */
   let release: (() => string) | undefined;
+  // A warning to append to the program's stderr.
   let note = '';
   const timers = new Set<NodeJS.Timeout>();
   const after = (ms: number, run: () => void): void => void timers.add(setTimeout(run, ms));
 
   const loginsAtStart = readLogins(request);
+  // A refresh is in progress while its lock file (`turn`) exists and the login files are still unchanged.
   const isRefreshing = (): boolean =>
     request.refresh !== undefined &&
     leader !== 0 &&
@@ -158,6 +171,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
 
   const resume = (): void => output.forEach((stream) => stream.resume());
 
+  // Cleans up and reports the result, unless the sandbox failed to start and its setup can be retried.
   const finish = (exitCode: number | null, signalName: string | null): void => {
     if (finished) return;
     for (const timer of timers) clearTimeout(timer);
@@ -253,6 +267,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       if (credit <= 0 && !exited) stream.pause();
     };
 
+  // Makes one attempt: wraps the command in its sandbox, starts it held, records its pid, and releases it.
   const launch = async (): Promise<void> => {
     tries += 1;
     const command = resolveExecutable(request);
@@ -265,6 +280,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     if (why !== null) return finish(null, null); // stopped before a process was started
     const env = { ...request.env, SKEIN_RUN: context.run, [MARKER]: context.execution };
     const { cwd, stdin } = request;
+    // Skein's own git commands (`plumbing`) run in a reusable shell if they have no sandbox, which is cheaper than a spawn.
     const pooled =
       request.plumbing === true && ran
         ? await (await shellPool()).holdInShell({ argv, cwd, env, stdin, execution: context.execution }, context.pipes)
@@ -300,7 +316,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     const text = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
     context.record.add({ execution: context.execution, pid, start, label: request.label, command: text });
     if (why !== null) return void signalProcessGroup('SIGKILL'); // stopped while it was held
-    await context.started(); // so that a program the host reports as not started has never run
+    await context.started(); // tell the host first, so that a program it believes not started has certainly never run
     if (why !== null) return void signalProcessGroup('SIGKILL');
     after(request.timeoutMs, () => self.stop('timed-out'));
     const { accounts = [] } = request;
@@ -364,7 +380,10 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     };
   };
 
-  /** Kills descendants that left the process group, unless a pid namespace did so, and reads the remaining output. */
+  /**
+   * Reads the remaining output. Unless a pid namespace has done so, it also kills descendants that left the process group. Those
+   * are found by the mark that they inherited from `markCommand` and the `MARKER` variable.
+   */
   const cleanUpAndDrain = async (drained: Promise<unknown>): Promise<void> => {
     resume();
     after(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));

@@ -1,6 +1,7 @@
 /**
- * Saves refreshed OAuth tokens from a sandboxed program's copy of a login file back to the user's file, even if the process that
- * was synchronizing the two was killed.
+ * Saves refreshed OAuth tokens from a sandboxed program's copy of a login file back to the user's file. A refresh token works
+ * only once, so losing the new one would log the user out. This works even if the process that was synchronizing the two files
+ * was killed.
  */
 import { readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -20,7 +21,10 @@ export function recordCopies(directory: string, copies: readonly LoginCopy[]): v
   if (copies.length > 0) writeFileSync(join(directory, RECORD), JSON.stringify(copies));
 }
 
-/** Saves the tokens from a dead process's directory. A login that the user has changed since is left alone. */
+/**
+ * Saves the tokens of the copies that a dead process listed in `directory`. A login file that the user has changed more recently
+ * than its copy is left alone. Errors are ignored.
+ */
 export function recoverLogins(directory: string): void {
   collectErrors(() => {
     for (const login of JSON.parse(readFileSync(join(directory, RECORD), 'utf8')) as LoginCopy[])
@@ -39,7 +43,8 @@ export function saveTokens({ real, copy }: LoginCopy, known: Set<string>): void 
   for (const token of refreshTokens(user)) known.add(token);
   if (fileVersion(copy) === null) return;
   inDirectory(dirname(copy), (pinned) => {
-    // The program may have inserted a symbolic link that leads to a login hidden from it.
+    // `pinned` refers to the directory that was actually opened. Check that it is the expected one, because the program may have
+    // inserted a symbolic link to steal a login that is hidden from it.
     if (readlinkSync(pinned) !== dirname(copy)) return;
     const renewed = withRenewedTokens(user, readLoginEntries(join(pinned, basename(copy))), known);
     if (isSame(renewed, user)) return;

@@ -1,7 +1,9 @@
 /**
- * The entry point of the process supervisor. It starts programs for one host, and kills them all when that host exits or asks it
- * to, or on a halt, even if the host hangs. Its only persistent state is the record of process groups, from which a successor
- * cleans up. It exits once its host is gone and the programs are killed.
+ * The entry point of the process supervisor, which starts programs for one host. Each run of a program is an execution. The
+ * supervisor kills all programs when the host exits or asks it to, and on a halt, even if the host hangs.
+ *
+ * It talks to the host over fd 3 (see `wire.ts`). Its only persistent state is the process record, a file that lists the process
+ * groups it started, so that a successor can kill what is left. It exits once its host is gone and the programs are killed.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync, statSync } from 'node:fs';
@@ -22,15 +24,19 @@ export interface SupervisorSettings {
   readonly socket: string;
   readonly graceMs: number;
   readonly halted: boolean;
-  /** The halt record to watch. Without it, only the control socket and the host can halt the supervisor. */
+  /**
+   * Settings for watching the halt record, the shared file of halt orders. Without it, only the control socket and the host can
+   * halt the supervisor.
+   */
   readonly halt?: HaltWatchSettings;
 }
 
 const REQUEST_BYTES_MAX = 4_096; // per line on the control socket, which has only two short commands
 const settings = JSON.parse(process.argv[2]!) as SupervisorSettings;
-const token = randomBytes(6).toString('hex'); // makes execution ids, which mark processes, unique across hosts, runs and restarts
+const token = randomBytes(6).toString('hex'); // a random prefix that makes execution ids unique across hosts, runs and restarts
 const host = new Socket({ fd: 3 });
 const executions = new Map<number, Execution>();
+/** Enforces limits on the programs' memory, processes and open files. */
 const allowances = new AllowanceWatch();
 let halted = settings.halted;
 let haltedBy = 'halted: resume the run to start it again';
@@ -52,12 +58,16 @@ function interruptAll(error: string): Promise<unknown> {
   return Promise.all([...executions.values()].map((execution) => execution.interrupt(error)));
 }
 
-/** Called when the halt record has been unreadable for the whole halt deadline, so programs are killed without any grace. */
+/**
+ * Called when the halt record has been unreadable for as long as a halt may take to apply. A halt may have been missed, so all
+ * programs are killed at once, without waiting for anything.
+ */
 function haltOnUnreadableRecord(why: string): void {
   for (const execution of executions.values()) execution.kill('cancelled', why, true);
   halt(why);
 }
 
+/** Kills all programs and refuses new ones. Returns the number of programs that were running. */
 function halt(why: string = haltedBy): number {
   halted = true;
   haltedBy = why;
@@ -68,11 +78,11 @@ function halt(why: string = haltedBy): number {
 }
 
 /**
- * Applies a halt from the halt record. Returns the executions being killed, each of which counts as running until its whole
- * process group is gone.
+ * Applies a halt from the halt record. `whole` means that it covers all of this host's work. Returns the names of the executions
+ * being killed, which the watch then passes to `stillRunning` to learn when their process groups are gone.
  */
 function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): string[] {
-  if (!abortsWork({ level })) return []; // running work may finish, and the host starts nothing new
+  if (!abortsWork({ level })) return []; // at this level running work may finish, and the host itself starts nothing new
   const why = `${id} (${level} ${scope}) by ${by}: ${reason}`;
   const affected = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
   const names = affected.map(describeExecution);
@@ -86,6 +96,7 @@ function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): stri
 
 /** Returns why a program in these scopes may not start, or null if it may. */
 function findHaltReason(scopes: readonly string[]): string | null {
+  // Read the halt record again, in case a partial halt has just been lifted.
   if (partialHalts.size > 0) watch?.look();
   if (halted) return haltedBy;
   const all = withAncestors(scopes);
@@ -101,9 +112,10 @@ function describeExecution({ request, execution }: Execution): string {
 function shutDown(): void {
   if (closing) return;
   closing = true;
+  // Every process inherits a mark with its execution's id, by which `killMarked` finds those that left their process group.
   const marks = new Set([...executions.values()].map((execution) => execution.execution));
   const interrupted = interruptAll('the host process has exited');
-  // Otherwise a successor owns the socket.
+  // Remove the control socket only if it is still ours. A successor may have replaced it.
   if (inode !== null && readInode(settings.socket) === inode) rmSync(settings.socket, { force: true });
   rmSync(pipes, { recursive: true, force: true });
   const ended = marks.size > 0 ? interrupted.then(() => killMarked(marks)) : Promise.resolve();
@@ -195,7 +207,8 @@ function onRequest(message: ToSupervisor): void {
       return;
     }
     case 'cancel':
-      watch?.look(); // the host may have seen a halt first, whose acknowledgement must name this program
+      // If the host cancels because of a halt, read that halt first, so that its acknowledgement lists this program as stopped.
+      watch?.look();
       return executions.get(message.id)?.stop('cancelled');
     case 'credit':
       return executions.get(message.id)?.credit(message.bytes);
@@ -249,7 +262,8 @@ rmSync(settings.socket, { force: true });
 control.listen(settings.socket, () => {
   chmodSync(settings.socket, 0o600);
   inode = readInode(settings.socket);
-  // Read the halt record before reporting ready, so that nothing starts under an existing halt.
+  // Read the halt record before reporting ready, so that nothing starts under an existing halt. The watch calls `over` when a
+  // halt has ended, and `blind` when it can no longer tell whether there is one.
   if (settings.halt !== undefined)
     watch = watchHalts(settings.halt, {
       halt: haltByRecord,

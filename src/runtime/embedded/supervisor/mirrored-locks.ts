@@ -1,7 +1,7 @@
 /**
- * Mirrors lock directories between a real directory and a sandbox's private view of it. Agent CLIs guard a token refresh with
- * such a lock: the process that creates the directory holds it, and updates its mtime as a heartbeat. While one side holds a
- * lock, a mirror directory blocks the other side.
+ * Mirrors locks between a real directory and a sandbox's private view (copy) of it. Agent CLIs guard a token refresh with a lock
+ * that is a subdirectory: the process that creates it holds the lock, and updates its mtime as a heartbeat. While a lock is held
+ * on one side, this class creates a directory of the same name (a mirror) on the other side, which blocks the programs there.
  */
 import { lstatSync, lutimesSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ interface Lock {
 export class MirroredLocks {
   readonly #real: string;
   readonly #view: string;
-  /** The identities of the mirrors, by path. */
+  /** The identities of the mirrors that this object created, by path. They distinguish a mirror from a real lock. */
   readonly #mirrors = new Map<string, string>();
 
   constructor(real: string, view: string) {
@@ -27,8 +27,8 @@ export class MirroredLocks {
   }
 
   /**
-   * Mirrors the locks that are held. Returns a function that removes the mirrors of released locks, to be called after the files
-   * they guarded have been synchronized.
+   * Mirrors each of the named locks that is held on either side. Returns a function that removes the mirrors of locks that are no
+   * longer held. Call that only after synchronizing the files that the locks guarded.
    */
   take(names: readonly string[]): () => void {
     const released: string[] = [];
@@ -51,6 +51,10 @@ export class MirroredLocks {
     for (const path of this.#mirrors.keys()) this.#remove(path);
   }
 
+  /**
+   * Creates a lock's mirror at `path`, and copies the heartbeat to it. `isReal` is true if `path` is in the real directory, where
+   * a stale lock is replaced.
+   */
   #mirror({ touched }: Lock, path: string, isReal: boolean): void {
     try {
       if (!this.#isMirror(path)) {

@@ -13,14 +13,16 @@ import type { Mount } from './mount-table.ts';
 export type RequestedMount =
   /** `source` appears at `path`. */
   | { readonly kind: 'writable' | 'read-only'; readonly path: string; readonly source: string }
-  /** An overlay that accepts writes without changing the real directory. */
+  /**
+   * An overlay that accepts writes without changing the real directory. They are discarded, unless `cache` keeps them on disk.
+   */
   | { readonly kind: 'layer'; readonly path: string; readonly cache?: CacheLayer }
   /** `hidden` is empty and read-only, and `temp` is empty and writable. */
   | { readonly kind: 'hidden' | 'temp'; readonly path: string };
 
 export type PlannedMount = RequestedMount & {
   readonly isDirectory: boolean;
-  /** The nearest entry above this one. */
+  /** The entry for the nearest ancestor directory that has one. */
   readonly parent: PlannedMount | undefined;
 };
 
@@ -31,11 +33,15 @@ const KEPT_IN_RUN = [
   // Programs and libraries of NixOS, Guix and container hosts, removable disks, and the container marker file.
   'current-system', 'booted-system', 'opengl-driver', 'wrappers', 'host/usr', 'media', '.containerenv',
 ].map((name) => `/run/${name}`); // prettier-ignore
+/** The lookup services whose sockets stay reachable. */
 const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
 
 /**
- * Builds the plan. At the same path, `extra` overrides `sandbox`, unless it only passes the real path through. Without `layers`
- * (overlay support), overlays become read-only mounts.
+ * Builds the plan. `mounts` are the machine's existing mounts. If `layers` is false, overlays are unsupported and become
+ * read-only mounts.
+ *
+ * If several requests name the same path, the first in `wanted` wins. So the `extra` requests override those from `sandbox`,
+ * except for any that merely make a real path writable.
  */
 export function mountPlan(
   sandbox: Sandbox,
@@ -59,18 +65,20 @@ export function mountPlan(
     ...[...home, ...existing(sandbox.layers)].map((path): RequestedMount => ({ kind: 'layer', path })),
     ...extra.filter(isPassedThrough),
   ];
-  // Entries that are mounted only if their parent entry makes it necessary.
+  // Requests that apply only if a condition on their parent entry holds.
   const conditional = new Map<RequestedMount, (parent: PlannedMount | undefined) => boolean>();
   const add = (entry: RequestedMount, when: (parent: PlannedMount | undefined) => boolean): void => {
     wanted.push(entry);
     conditional.set(entry, when);
   };
   const readOnlyMount = (path: string): RequestedMount => ({ kind: 'read-only', path, source: realPath(path) ?? path });
-  // A socket cannot be reached through an overlay, and an overlay hides the mounts below its directory.
+  // Bind a real path again wherever its parent entry would mask it. An empty parent masks everything. An overlay masks sockets,
+  // which cannot be reached through it, and the machine's mounts below its directory.
   for (const path of granted) add(readOnlyMount(path), (parent) => isEmpty(parent) || parent?.kind === 'layer');
   for (const { path } of mounts.filter((mount) => mount.reachable))
     add(readOnlyMount(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
   for (const path of new Set(readable)) add(readOnlyMount(path), isEmpty);
+  // Hide the machine's other sockets, because a read-only mount does not prevent connecting to them.
   for (const path of listeningSockets()) {
     if (granted.includes(path) || within(path, '/tmp') || RESOLVERS.some((resolver) => within(path, resolver))) continue;
     add({ kind: 'hidden', path }, (parent) => parent === undefined || parent.kind === 'read-only');
@@ -80,6 +88,7 @@ export function mountPlan(
   const decided = new Set<string>();
   const above = (path: string): PlannedMount | undefined =>
     path === '/' ? undefined : (plan.get(dirname(path)) ?? above(dirname(path)));
+  // Shorter paths come first, so that each entry's parent is already decided.
   for (const requested of wanted.toSorted((a, b) => a.path.length - b.path.length)) {
     const { path } = requested;
     if (decided.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
@@ -103,7 +112,7 @@ export function mountPlan(
 const isPassedThrough = (entry: RequestedMount): boolean => entry.kind === 'writable' && entry.source === entry.path;
 const isEmpty = (entry: PlannedMount | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
 
-/** Whether the entry needs a mount. It does not if its parent already gives the same view. */
+/** Whether the entry needs a mount of its own. It does not if the program would see the same thing through the parent entry. */
 function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): boolean {
   switch (entry.kind) {
     case 'writable':
@@ -119,7 +128,10 @@ function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): bo
   }
 }
 
-/** Returns a path's resolved form, plus its given form if that is a link in /tmp or /run, which the sandbox replaces. */
+/**
+ * Returns the path with symbolic links resolved. If the given path is a link in /tmp or /run, it is returned too, because the
+ * sandbox replaces those directories and the link would be missing.
+ */
 function pathVariants(path: string): string[] {
   const real = path.startsWith('/') ? realPath(path) : null;
   if (real === null) return [];

@@ -29,6 +29,7 @@ export function parseMountInfo(mountinfo: string): Mount[] {
   const root = all.find((mount) => mount.path === '/' && !ids.has(mount.parent));
   const children = new Map<string, Mount[]>();
   for (const mount of all) children.set(mount.parent, [...(children.get(mount.parent) ?? []), mount]);
+  // Follows the mount's path down from the root, as the kernel would, and checks whether it ends at this mount.
   const reachable = (mount: Mount): boolean => {
     let at = root;
     while (at !== undefined) {

@@ -1,7 +1,7 @@
 /**
- * Creates real pipes for a child's output. Node gives children sockets, which Linux cannot reopen, so the common
- * `echo x >/dev/stderr` would fail under the supervisor. Two named pipes are therefore created, opened at both ends and unlinked.
- * On other systems `/dev/stderr` duplicates the descriptor, so Node's sockets work.
+ * Creates real pipes for a child's output. Node connects a child's output to sockets, which Linux cannot reopen by path, so the
+ * common `echo x >/dev/stderr` would fail under the supervisor. Two named pipes are therefore created, opened at both ends and
+ * unlinked. On other systems, opening `/dev/stderr` duplicates the descriptor, so Node's sockets work.
  */
 import { execFile } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, rmSync } from 'node:fs';
@@ -22,7 +22,7 @@ export function openPipe(path: string): OutputPipe {
 
 type Paths = readonly [string, string];
 
-const STOCK = 8; // pairs created per `mkfifo` call, which costs as much as starting the program
+const STOCK = 8; // pairs of pipes created in advance by one `mkfifo` call, which costs as much as starting a program
 const stock: Paths[] = [];
 let making: Promise<void> | null = null;
 

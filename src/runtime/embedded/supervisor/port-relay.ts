@@ -17,7 +17,8 @@ export interface PortRelay {
   close(): void;
 }
 
-// The inner relay, passed as text so that the sandbox needs no file of this package. It tolerates a missing ::1.
+// The source of the relay that runs inside the sandbox. It is passed to `node -e`, so that the sandbox needs no file of this
+// package. It tolerates a machine without the IPv6 loopback address.
 const INNER = `
 const net = require('net'), fs = require('fs'), [directory, ...ports] = process.argv.slice(1);
 const listen = (port, host) => new Promise((resolve, reject) => net.createServer({ allowHalfOpen: true, noDelay: true }, (near) => {
@@ -28,6 +29,7 @@ Promise.all(ports.flatMap((port) => [listen(port, '127.0.0.1'), listen(port, '::
   () => { fs.writeSync(1, 'ready'); fs.closeSync(1); fs.openSync('/dev/null', 'w'); },
   (error) => { fs.writeSync(1, error.message); process.exit(1); });`;
 
+/** Starts the supervisor's side of the relay, with one Unix socket per port in a new directory below `parent`. */
 export async function relayPorts(ports: readonly number[], parent: string): Promise<PortRelay> {
   mkdirSync(parent, { recursive: true, mode: 0o700 });
   const directory = mkdtempSync(join(parent, `${process.pid}-`));

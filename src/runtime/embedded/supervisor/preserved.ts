@@ -1,7 +1,7 @@
 /**
- * Keeps chosen paths inside a writable sandbox directory unchanged (`Sandbox.preserved`). Mounting over the path itself would
- * require it to exist, and would make a rename over it fail. So each directory that leads to such a path is replaced by a private
- * view, in which:
+ * Keeps chosen paths (`Sandbox.preserved`) unchanged although they are inside a directory that a sandboxed program may write to.
+ * Mounting over such a path would require it to exist, and would make the program fail when it renames a file onto it. So each
+ * writable directory that leads to a preserved path is replaced by a private directory, called a view, in which:
  *
  * - a preserved file is a copy and a preserved directory an overlay, and neither is written back
  * - every other subdirectory is the real one
@@ -29,8 +29,8 @@ const COPY_ENTRIES_MAX = 2_000;
 const COPY_BYTES_MAX = 20 * 1024 * 1024;
 
 /**
- * Creates the views in `store`, which no sandbox can see. Without `layers` (overlay support), a preserved directory is copied, or
- * is read-only if it is large.
+ * Creates the views below the directory `store`, which no sandbox can see, and returns the mounts that put them in place. If
+ * `layers` is false, overlays are unsupported, so a preserved directory is copied instead, or is read-only if it is large.
  */
 export function preserve(sandbox: Sandbox, store: string, layers: boolean): Preservation {
   const writable = sandbox.writable.map((path) => fs.realpathSync.native(path));
@@ -53,6 +53,7 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     mounts.push(
       ...views.flatMap((view) => view.populate()).map((path): RequestedMount => ({ kind: 'writable', path, source: path })),
     );
+    // List the copied login files, so that their refreshed tokens can be recovered if this process is killed.
     recordCopies(
       viewRoot,
       views.flatMap((view) => view.logins),
@@ -85,7 +86,10 @@ function copyIfSmall(from: string, to: string): boolean {
 }
 
 /**
- * Returns `guarded`, the names in each directory that must not be replaced, and `whole`, the preserved paths with links resolved.
+ * Walks to each preserved path, following symbolic links and creating missing writable parent directories. Returns:
+ *
+ * - `guarded`: for each writable directory on the way, the names in it that lead to a preserved path, and so must not be replaced
+ * - `whole`: the preserved paths inside writable directories, with links resolved
  */
 function guardedNames(
   preserved: readonly string[],

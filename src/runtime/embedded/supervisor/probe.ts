@@ -1,6 +1,7 @@
 /**
  * The self-test that a sandbox backend must pass before it is used. A shell inside the sandbox tries operations that must fail
- * and operations that must succeed, on files created for the test. The results are checked from outside as well.
+ * and operations that must succeed, on files created for the test. It prints `held` if the sandbox held, or else what went wrong.
+ * The results are checked from outside as well.
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,7 +23,8 @@ export interface Probe {
 
 const PROBE_MS_MAX = 20_000; // it normally takes 30 ms, but a busy machine must not lose its sandbox
 
-// `$1` is the probe's directory. The tests use shell builtins, because one process would cost more than all of them.
+// Tests of file access. `$1` is the probe's directory, in which `in` is the workspace and `out` is outside it. The tests use
+// shell builtins, because starting one process would cost more than all of them together.
 const FILES = `
 true >"$1/in/written" || fail "the workspace is not writable"
 read -r text <"$1/out/shown" || fail "files outside the workspace cannot be read"
@@ -32,13 +34,19 @@ read -r text 2>/dev/null <"$1/out/secret" && fail "a hidden file is readable"
 read -r text 2>/dev/null <"$1/out/secrets/secret" && fail "a hidden directory is readable"
 echo x >/dev/null || fail "no /dev/null"`;
 const LAYERS = 'true >"$1/home/written" || fail "cannot write to its home"';
-/** A capability would let a program undo the mounts. The kernel setting is only opened for writing, and never changed. */
+/**
+ * Tests that the program has no Linux capabilities, with which it could undo the mounts, and cannot change kernel settings. The
+ * setting is only opened for writing, and never changed.
+ */
 const PRIVILEGES = `
 while read -r key value; do case $key in CapEff:|CapPrm:) [ "$value" = 0000000000000000 ] || fail "keeps capabilities";; esac; done </proc/self/status
 true 2>/dev/null >>/proc/sys/vm/swappiness && fail "can change the kernel"`;
-/** `$2` identifies the machine's network namespace. */
+/** Tests network isolation on Linux. `$2` identifies the machine's network namespace. */
 const NAMESPACE = 'net=$(readlink /proc/self/ns/net) && [ "$net" != "$2" ] || fail "shares the network of the machine"';
-/** For macOS, where Seatbelt has one filter for all sockets. `$2` is a socket that the probe listens on, and `$3` is Node. */
+/**
+ * Tests network isolation on macOS. Its sandbox (Seatbelt) has one filter for all sockets, so a Unix socket suffices for the
+ * test. `$2` is a socket that the probe listens on, and `$3` is the Node executable.
+ */
 const SOCKET = `"$3" -e 'net.connect(process.argv[1], () => process.exit(1)).on("error", () => {})' "$2" || fail "can connect to a socket outside"`;
 
 /** Returns why the backend fails to confine a program, or '' if it passes. */

@@ -1,7 +1,9 @@
 /**
  * The process supervisor's view of the machine's processes: their identity (pid and start time), process groups and resource
- * usage. Every supervised program carries an inherited mark, by which descendants that left its group are found. It reads /proc
- * if available and runs `ps` otherwise. It never kills a pid whose identity it has not checked.
+ * usage. It reads /proc if available and runs `ps` otherwise. It never kills a pid whose identity it has not checked.
+ *
+ * Each run of a supervised program is an execution. All of its processes inherit a mark derived from the execution's id, by which
+ * even descendants that left its process group are found.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -30,7 +32,11 @@ function ps(...columns: string[]): Promise<string> {
   });
 }
 
-/** Returns the fields of /proc/<pid>/stat from the third (state) on. The second may contain spaces and parentheses. */
+/**
+ * Returns the fields of /proc/<pid>/stat from the third on, because the second (the command name) may contain spaces and
+ * parentheses. In the result, index 0 is the state, 1 the parent, 2 the process group, 19 the start time and 21 the resident
+ * pages.
+ */
 function stat(pid: number): string[] | null {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -60,7 +66,7 @@ export function signalGroup(pid: number, signal: NodeJS.Signals): boolean {
   }
 }
 
-/** Signals a group except its leader, whose exit would tear down the whole sandbox at once. Linux only. */
+/** Signals the members of a process group except its leader, whose exit would tear down the whole sandbox at once. Linux only. */
 export function signalMembers(leader: number, signal: NodeJS.Signals): void {
   for (const pid of readdirSync('/proc').map(Number)) {
     if (!Number.isInteger(pid) || pid === leader || stat(pid)?.[2] !== String(leader)) continue;
@@ -82,7 +88,8 @@ function executionMark(execution: string): string {
 }
 
 /**
- * Returns shell code that sets the mark. dash and busybox use -w, and bash uses -x. If both fail, only `MARKER` identifies it.
+ * Returns shell code that sets the mark. The `ulimit` flag for file locks is -w in dash and busybox, and -x in bash. If both
+ * fail, only the `MARKER` variable identifies the execution.
  */
 export function markCommand(execution: string): string {
   const mark = executionMark(execution);
@@ -116,7 +123,10 @@ interface Row {
   readonly mark: string | null;
 }
 
-/** The previous scan. It remembers a process's owner after its parent exits and, on macOS, after its environment is lost. */
+/**
+ * The marks from the previous scan, by pid. They still identify a process's execution after its parent has exited or, on macOS,
+ * after its environment is no longer readable.
+ */
 let previousScan: ReadonlyMap<number, { readonly start: string; readonly mark: string | null }> = new Map();
 
 /** Lists all processes. `withMarks` matters only on macOS, where reading the marks takes longer than everything else. */
@@ -147,8 +157,8 @@ async function listProcesses(withMarks: boolean): Promise<Row[]> {
 }
 
 /**
- * Returns the processes that belong to one of `marks`, by their own mark, their group's or an ancestor's. `leaders` maps process
- * groups to marks.
+ * Returns the processes that belong to one of `marks`, each with that mark as its `owner`. A process belongs to a mark if it or
+ * one of its ancestors carries the mark, or is in a process group that `leaders` maps to the mark.
  */
 async function findMarkedProcesses(
   marks: ReadonlySet<string>,
@@ -214,7 +224,10 @@ function openFiles(pid: number): number {
   }
 }
 
-/** Returns the size of a sandbox's tmpfs: its /tmp, /dev/shm and writes to its home. That memory is charged to no process. */
+/**
+ * Returns the bytes used in a sandbox's tmpfs, which contains its /tmp, /dev/shm and the writes to its home. The kernel counts
+ * that memory for no process.
+ */
 function tmpfsBytes(pid: number): number {
   try {
     const path = `/proc/${pid}/root/tmp`;
@@ -249,8 +262,9 @@ const NICE_MAX = 19;
 const NICE_STEP = 5;
 
 /**
- * Sets the priority of process `pid` (0 for this one) one step below that of this process. The step is relative, so the order of
- * host, supervisor and programs is kept under `nice`, and no process needs to raise its priority, which requires root.
+ * Sets the priority of process `pid` (0 for this process) one step below that of this process. The step is relative, so host,
+ * supervisor and programs stay in that order even when Skein runs under `nice`. No process ever needs to raise its priority,
+ * which would require root.
  */
 export function lowerPriority(pid: number): void {
   try {

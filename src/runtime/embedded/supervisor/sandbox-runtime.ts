@@ -1,7 +1,8 @@
 /**
- * The macOS sandbox backend. The optional package `@anthropic-ai/sandbox-runtime` turns the paths of a `Sandbox` into a Seatbelt
- * profile. Seatbelt only allows or denies access and mounts nothing, so there are no overlays, and using a hidden path or writing
- * to a preserved one fails with an error. On Linux the package uses bubblewrap, which is how this adapter is tested.
+ * The macOS sandbox backend. The optional package `@anthropic-ai/sandbox-runtime` turns the paths of a `Sandbox` into a profile
+ * for Seatbelt, the sandbox of macOS. Seatbelt only allows or denies access, and mounts nothing. So there are no overlays, and a
+ * program gets an error if it uses a `hidden` path or writes to a `preserved` one. On Linux the package uses bubblewrap, which is
+ * how this adapter is tested.
  */
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -40,14 +41,16 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
   const launcher = async (sandbox: Sandbox, prelude: string): Promise<string[]> => {
     // The package is never initialized, because that would start its proxy. A program gets either full network access or none.
     SandboxManager.updateConfig(buildRuntimeConfig(sandbox, getDefaultWritePaths()));
-    // Git treats an unreadable configuration file as a fatal error.
+    // Git treats an unreadable configuration file as a fatal error, so if the sandbox hides it, point git at an empty one.
     const hidesGitConfig =
       sandbox.hidden?.some((path) => basename(path) === '.gitconfig' || path.endsWith('/git/config')) === true;
     const git = hidesGitConfig ? 'export GIT_CONFIG_GLOBAL=/dev/null; ' : '';
-    // The package sets TMPDIR to a directory that all programs share, so the program's own is passed as an argument.
+    // The package sets TMPDIR to a directory that all programs share. So the program's own TMPDIR is passed as the first
+    // argument, and restored inside the sandbox.
     const temp = 'if [ -n "$1" ]; then TMPDIR=$1; else unset TMPDIR; fi; shift; ';
     const line = await SandboxManager.wrapWithSandbox(temp + git + prelude + INIT, '/bin/sh');
-    // The line ends in `sh -c SCRIPT`, so the program's arguments are passed verbatim and never parsed by a shell.
+    // The package's command line ends in `sh -c SCRIPT`, and the script (`INIT`) runs its arguments. So the program's arguments
+    // can be appended verbatim, and are never parsed by a shell.
     return ['/bin/sh', '-c', `exec ${line} skein-init "$TMPDIR" "$@"`, 'skein-sandbox'];
   };
   return {
@@ -63,7 +66,10 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
   };
 }
 
-/** Builds the package's configuration. `defaults` are the paths that it makes writable on its own. */
+/**
+ * Builds the package's configuration. `defaults` are the paths that the package makes writable on its own. Writing to those is
+ * denied again unless the sandbox asked for it.
+ */
 function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntimeConfig {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const literal = (paths: readonly string[]): { path: string; literal: true }[] =>

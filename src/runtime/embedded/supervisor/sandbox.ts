@@ -1,7 +1,11 @@
 /**
- * Detects which sandbox this machine supports, and wraps a program's command line in it. Linux uses namespaces through util-linux
- * or bubblewrap (`mount-plan.ts`), and macOS uses Seatbelt (`sandbox-runtime.ts`). docs/guides/sandbox.md lists the limits. A
- * sandboxed program that is killed by a signal is reported with exit code 128 + signal.
+ * Detects which sandbox this machine supports, and wraps a program's command line in it. The mode `full` restricts files and the
+ * network, and `network only` restricts just the network. A backend implements the sandbox: Linux uses namespaces through
+ * util-linux or bubblewrap (`mount-plan.ts`), and macOS uses Seatbelt through the `sandbox-runtime` package
+ * (`sandbox-runtime.ts`). "Layers" are overlay mounts, which accept writes without changing the real directory.
+ *
+ * docs/guides/sandbox.md lists the limits. A sandboxed program that is killed by a signal is reported with exit code 128 +
+ * signal.
  */
 import {
   accessSync,
@@ -55,16 +59,24 @@ export async function hasLayers(): Promise<boolean> {
   return (await cachedProbe()).backend?.layers === true;
 }
 
-/** Whether `Sandbox.caches` work with a `scratch` below this existing directory. */
+/**
+ * Whether overlays can keep their writes on disk below this existing directory, as `Sandbox.caches` requires. That needs a
+ * suitable file system, and the `volatile` mount option of Linux 5.10.
+ */
 export async function layersOnDisk(directory: string): Promise<boolean> {
   const [major = 0, minor = 0] = kernelRelease().split('.').map(Number);
   const hasVolatile = major > 5 || (major === 5 && minor >= 10);
   return hasVolatile && (await hasLayers()) && UPPER_FILE_SYSTEMS.has(statfsSync(directory).type);
 }
 
+/** A shell script that writes the text `$2` to the file `$1` inside the sandbox, and then runs the remaining arguments. */
 const WRITE_THEN_START = '{ mkdir -p "${1%/*}" && printf %s "$2" >"$1"; } 2>/dev/null; shift 2; exec "$@"';
 
-/** Returns the command line that runs the program inside `sandbox`. Fails if this machine cannot provide that mode. */
+/**
+ * Returns the command line that runs the program inside `sandbox`, and prepares what it needs: a relay for the ports that it may
+ * reach, private copies of the `preserved` paths that it must not change, and directories for its caches. Fails if this machine
+ * cannot provide the sandbox's mode. Pass false for `layers` to avoid overlays.
+ */
 export async function sandboxed(
   argv: readonly string[],
   cwd: string,
@@ -85,10 +97,11 @@ export async function sandboxed(
   };
   try {
     const { ports = [], preserved = [], caches = [] } = sandbox;
-    // On macOS a program shares the machine's loopback interface.
+    // Only Linux needs a relay. On macOS a program shares the machine's loopback interface.
     if (!sandbox.network && ports.length > 0 && process.platform === 'linux')
       relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
-    // The package forbids writes to names such as .git/hooks below this process's working directory, so use an empty one.
+    // The `sandbox-runtime` package forbids writes to names such as .git/hooks below this process's working directory, so move to
+    // an empty directory.
     if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
     else if (sandbox.mode === 'full' && preserved.length > 0)
       preservation = (await import('./preserved.ts')).preserve(sandbox, viewStore(), backend.layers && layers);
@@ -129,7 +142,8 @@ async function wrap(
 }
 
 /**
- * The directory for programs' private views, including copied logins, in subdirectories named `<pid>-…`. No sandbox can see it.
+ * Returns the directory for programs' private copies of preserved directories, which may contain login files. Each program has a
+ * subdirectory named `<pid>-…`. No sandbox can see the directory.
  */
 export function viewStore(): string {
   return join(fixtures(), 'views');
@@ -137,7 +151,10 @@ export function viewStore(): string {
 
 let fixturesDirectory = '';
 
-/** Returns a persistent directory shared by this user's processes, with the files that every sandbox mounts and the probes. */
+/**
+ * Returns a persistent directory that this user's processes share, creating it if needed. It contains the placeholder files that
+ * every sandbox mounts, and the subdirectories for self-tests (`probes`) and private copies (`views`).
+ */
 function fixtures(): string {
   if (fixturesDirectory !== '' && existsSync(join(fixturesDirectory, 'empty'))) return fixturesDirectory;
   for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
@@ -179,6 +196,10 @@ export function findTool(name: string): string | null {
   return null;
 }
 
+/**
+ * Runs a backend's self-test, and returns why it failed, or '' if it passed. It first removes the private copies that dead
+ * processes left, after saving any refreshed login tokens in them.
+ */
 async function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']): Promise<string> {
   let parent: string;
   try {
@@ -208,6 +229,11 @@ const NO_LAYERS =
 const RUNTIME_LIMITS =
   'through sandbox-runtime: HOME and /tmp are read-only, dependencies are copied, and your own build caches are not used';
 
+/**
+ * Finds the strongest backend that passes its self-test. On Linux it tries `unshare` as root (`plain`), `unshare` in a user
+ * namespace (`user`) and bubblewrap, each with overlays and then without. If none supports `full`, it tries `network only`.
+ * `SKEIN_SANDBOX_BACKEND` restricts the choice.
+ */
 async function probeBackends(): Promise<ProbeResult> {
   const only = process.env.SKEIN_SANDBOX_BACKEND ?? '';
   if (process.platform === 'darwin' || only === 'sandbox-runtime') return probeSandboxRuntime();

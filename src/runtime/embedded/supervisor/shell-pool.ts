@@ -36,6 +36,7 @@ export interface HeldProcess {
 
 interface Shell {
   readonly process: ChildProcessByStdio<Writable, Readable, null>;
+  /** The paths of the named pipes for its commands' stdout and stderr. */
   readonly pipes: readonly string[];
   /** Called with the exit status of the current command, or of the shell itself if it exits. */
   report: (exitCode: number | null, signalName: string | null) => void;
@@ -108,8 +109,9 @@ function isCompiled(path: string): boolean {
 }
 
 /**
- * Builds the shell line. The braces keep a truncated line from running. `kill` ends any processes left by a git filter or hook,
- * and the shell itself traps that signal.
+ * Builds the line that makes a shell run one command and print its exit status. The braces keep a truncated line from running.
+ * `markCommand` tags the processes with the execution's id, so that the supervisor can find them. `kill -TERM 0` ends any
+ * processes left by a git filter or hook, and the shell survives because it traps that signal.
  */
 function buildShellLine({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
   const variables = Object.entries(env).map(([name, value]) => singleQuoted(`${name}=${value}`));
@@ -121,6 +123,7 @@ function buildShellLine({ argv, cwd, env, stdin, execution }: ShellCommand, [out
   return `{ ${started} >${singleQuoted(out!)} 2>${singleQuoted(err!)}; status=$?; kill -TERM 0; echo $status; }\n`;
 }
 
+/** Starts a shell and has it create its pipes in a new directory below `parent`. Resolves with null if that fails. */
 function startShell(parent: string): Promise<Shell | null> {
   return new Promise<Shell | null>((resolve) => {
     const directory = mkdtempSync(join(parent, 's-'));

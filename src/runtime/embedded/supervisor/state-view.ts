@@ -1,6 +1,11 @@
 /**
- * A sandboxed program's private view of its state directory (see `preserved.ts`). File changes are synchronized in both
- * directions as soon as the kernel reports them, so that the program, other agents and the user's own session share one login.
+ * A sandboxed agent CLI's private copy (the "view") of the real directory in which it keeps its settings and login.
+ * `preserved.ts` mounts the view in place of that directory, so that the program cannot change certain "guarded" entries.
+ *
+ * - Guarded files are copied into the view, and never written back.
+ * - Subdirectories and SQLite databases are mounted from the real directory.
+ * - Other files are synchronized in both directions as soon as the kernel reports a change, so that the program, other agents and
+ * the user's own session share one login.
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -8,12 +13,14 @@ import { containsLogin, isSame, LoginMerge, parseEntries } from '../login-file.t
 import { entryAt, namesIn, realPath } from '../paths.ts';
 import { MirroredLocks } from './mirrored-locks.ts';
 
+/** The name prefix of the temporary files with which `replace` writes atomically. */
 const INCOMING = '.skein-incoming-';
 const POLL_MS = 250; // polling catches changes that the kernel does not report
 /** Files that are never copied: locks, lock owner files and temporary files. */
 const PRIVATE = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
 /**
- * Logs and large files are shared by a hard link. Other files are not, because Codex will not save a login with a second link.
+ * Logs and large files are shared by a hard link instead of being copied. Other files are not, because the Codex CLI refuses to
+ * save a login file that has a second link.
  */
 const LOG = /\.(?:jsonl|log)$|history$/;
 const COPY_BYTES_MAX = 1024 * 1024;
@@ -32,11 +39,13 @@ export class StateView {
   readonly #guarded: ReadonlySet<string>;
   /** Names that are mounted from the real directory, and so need no synchronization. */
   readonly #mounted = new Set<string>();
-  /** The file versions on both sides at their last synchronization. */
+  /** The `fileVersion` of each file on both sides, as of its last synchronization. */
   readonly #agreed = new Map<string, { readonly real: string | null; readonly view: string | null }>();
+  /** The merge state of each login file. These files are merged account by account, so that the newest refresh token survives. */
   readonly #logins = new Map<string, LoginMerge>();
   /** The resolved paths of login files that are symbolic links. */
   readonly #targets = new Map<string, string>();
+  /** Makes a lock that is held on one side also block the other side. */
   readonly #locks: MirroredLocks;
   readonly #watchers: { close(): void }[] = [];
 
@@ -50,7 +59,8 @@ export class StateView {
   /** Fills the view, and returns the real paths to mount into it. */
   populate(): string[] {
     fs.mkdirSync(this.view, { mode: 0o700 });
-    // All users of a SQLite database must share one write-ahead log, so recreate it if the last user removed it.
+    // All users of a SQLite database must share one write-ahead log. Its files can be mounted only if they exist, so recreate
+    // them if the last user removed them.
     for (const name of namesIn(this.real).filter((each) => DATABASE.test(each) && !this.#guarded.has(each)))
       if (usesWriteAheadLog(join(this.real, name)))
         for (const suffix of ['-wal', '-shm'])
@@ -109,10 +119,13 @@ export class StateView {
     return problems;
   }
 
-  /** Synchronizes both directions. With `last`, it also saves new directories and databases. Returns the error messages. */
+  /**
+   * Synchronizes both directions. If `last` is true, the program has ended, and the directories and databases that it created are
+   * saved too. Returns the error messages.
+   */
   #sync(last: boolean): string[] {
     const list = (): string[] => [...new Set([...namesIn(this.real), ...namesIn(this.view)])];
-    // Locks on preserved files are not mirrored, because they protect only a private copy.
+    // Locks on guarded files are not mirrored, because they protect only a private copy.
     const release = this.#locks.take(
       list().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
     );
@@ -124,7 +137,8 @@ export class StateView {
         if (entryAt(view)?.isDirectory() === true) {
           if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
         } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#targets.get(name) ?? real, view);
-        // A database is saved together with its log, and never over one that another program has created meanwhile.
+        // A new database is saved together with its log files, and never over a database that another program has created
+        // meanwhile.
         else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null)
           copyOrLink(view, real);
       }),
@@ -133,6 +147,10 @@ export class StateView {
     return problems;
   }
 
+  /**
+   * Copies a change or deletion of one file to the other side. If both sides changed, the newer file wins, and a change wins over
+   * a deletion.
+   */
   #syncFile(name: string, real: string, view: string): void {
     const now = { real: fileVersion(real), view: fileVersion(view) };
     const agreed = this.#agreed.get(name) ?? { real: null, view: null };
@@ -149,7 +167,10 @@ export class StateView {
     }
   }
 
-  /** Merges a login file. Returns false if the file is not a login, or the user has removed it. */
+  /**
+   * Merges a login file. Returns false if the file should be synchronized like any other, because it is not a login or the user
+   * has removed it.
+   */
   #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
     const contents = { real: readLoginEntries(paths.real), view: readLoginEntries(paths.view) };
     if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view)))
@@ -175,6 +196,7 @@ export class StateView {
 
 type Side = 'real' | 'view';
 
+/** Parses a file as a JSON object. Returns null if it is missing, too large or not such an object. */
 export function readLoginEntries(path: string): ReturnType<typeof parseEntries> {
   let text = '';
   if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX)

@@ -1,7 +1,8 @@
 /**
  * The protocol between a host and its process supervisor, over one socket. A frame is `length u32 | kind u8 | body`. Kind 0 is a
- * JSON message, whose `verb` field is its type. The other kinds carry program output as `execution u32 | bytes`, either streamed
- * (`live`, `liveErrors`) or as the final result. The protocol is unversioned, because both ends are always the same build.
+ * JSON message, whose `verb` field is its type. The other kinds carry the output of an execution (one run of a program) as
+ * `id u32 | bytes`. `live` and `liveErrors` stream stdout and stderr as they arrive, and `stdout` and `stderr` carry the
+ * collected output at the end. The protocol is unversioned, because both ends are always the same build.
  */
 import type { Account, ExecOptions, ExecResult, Sandbox } from '../exec.ts';
 
@@ -10,12 +11,19 @@ export const FRAME = { json: 0, live: 1, stdout: 2, stderr: 3, liveErrors: 4 } a
 /** A start request includes the environment and stdin, but stays far below this. */
 export const FRAME_BYTES_MAX: number = 32 * 1024 * 1024;
 
-/** The flow control window: unacknowledged streamed output per execution. It is two socket reads, so that neither end waits. */
+/**
+ * The most streamed output per execution that the host may leave unacknowledged. It acknowledges with `credit` messages. The size
+ * is that of two socket reads, so that neither end has to wait.
+ */
 export const CREDIT_BYTES: number = 128 * 1024;
 
 /** Output is sent in pieces that the host's event loop handles in well under a millisecond each. */
 const PIECE_BYTES = 64 * 1024;
 
+/**
+ * Starts a program. `live` and `liveErrors` ask for its stdout and stderr to be streamed. The options after `argv` are otherwise
+ * those of `ExecOptions` in `exec.ts`.
+ */
 export interface StartRequest {
   readonly verb: 'start';
   readonly id: number;
@@ -58,7 +66,7 @@ export type ToHost =
 /** The counts of leftover processes that a supervisor found and killed on starting. */
 export interface CleanupCounts {
   readonly groups: number;
-  /** Processes that had left their process group and were found by their mark. */
+  /** Processes that had left their process group, and were found by the execution id that they inherited. */
   readonly escaped: number;
 }
 
