@@ -187,8 +187,8 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     }
   };
 
-  // Handles a frame of program output. `live` and `liveErrors` frames are streamed stdout and stderr. The other kinds carry the
-  // collected output at the end.
+  // Handles a frame of program output. `FRAME.live` and `FRAME.liveErrors` are streamed stdout and stderr. The other kinds carry
+  // the collected output at the end.
   const onBytes = (kind: number, id: number, bytes: Buffer): void => {
     const execution = pending.get(id);
     if (kind === FRAME.live || kind === FRAME.liveErrors) {

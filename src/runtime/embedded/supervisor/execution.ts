@@ -338,7 +338,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     held.release();
   };
 
-  /** Spawns the program, held until `release` is called. Rejects if no process can be created. */
+  /** Spawns the program in the held state, in which it waits until it is released. Rejects if no process can be created. */
   const spawnHeld = async (
     argv: readonly string[],
     env: Readonly<{ [name: string]: string }>,
