@@ -6,15 +6,22 @@ import { migrate } from './migrate.ts';
 import { migrateStore } from './store-tables.ts';
 import { VIEWS } from './views.ts';
 
-/** The condition for entries of kind `erasure`. Queries must use this exact text to match the partial index. */
+/**
+ * The SQL condition for ledger entries of kind `erasure`, which is the header's second byte. Prunings are recorded under this
+ * kind too. Queries must use this exact text to match the partial index.
+ */
 export const IS_ERASURE: string = String.raw`substring(header FROM 2 FOR 1) = '\x0c'::bytea`;
 
 /**
- * - `history_block`: the hashes of the keys that a range of rows mentions. `log` is 0 for the ledger and 1 for the journal. The
- * range starts after the position `after` and includes `last`. A position is an incarnation and a sequence, or 0 and an entry's
- * index.
- * - `history_pruning`: the last recorded pruning that was applied. Nothing remains to be pruned below the entry `settled`.
- * - `history_import`: the state of the embedded store from which a host was copied.
+ * The migration steps of the history tables.
+ *
+ * - `history_block`: an index for finding the rows that mention a key, such as a message id. Each block covers a range of ledger
+ * or journal rows, and `keys` has the hashes of the keys in them. `log` is 0 for the ledger and 1 for the journal. The range
+ * starts after the position `after` and includes `last`. A journal position is an incarnation and a commit sequence, and a ledger
+ * position is 0 and an entry's index.
+ * - `history_pruning`: the last pruning that was applied, which the ledger records at index `entry`. Nothing remains to be pruned
+ * below the ledger index `settled`.
+ * - `history_import`: for a host that was copied from an embedded store, a fingerprint of that store.
  */
 const STEPS = [
   `CREATE TABLE skein.ledger_key (host integer NOT NULL, key text NOT NULL, PRIMARY KEY (host, key));

@@ -1,4 +1,8 @@
-/** The `History` port for a host stored in PostgreSQL. Each call reads one snapshot, so the caller need not own the host. */
+/**
+ * Implements the `History` port, which queries a host's ledger and journal, for a host stored in PostgreSQL. Each call reads one
+ * database snapshot, so the calling process need not be the one that runs the host. Results come in pages of one block (a range
+ * of rows), and the history index lets `nextSpan` skip blocks that cannot match.
+ */
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import { rowsToCommits } from '../embedded/store/history.ts';
@@ -10,6 +14,10 @@ import { readLedgerHead, inSnapshot, type Place, type StoredHost, WHOLE_LOG } fr
 import { checkEntries } from './ledger-proofs.ts';
 import { planPrune, readPruningState } from './prune.ts';
 
+/**
+ * Where the next page starts: which log (`LEDGER` or `JOURNAL`), and the position in it. `WHOLE_LOG.after` is the start of a log,
+ * and `WHOLE_LOG.last` its end.
+ */
 type Cursor = readonly [log: Log, after: Place];
 
 export class PostgresHistory implements History {
@@ -23,6 +31,7 @@ export class PostgresHistory implements History {
     this.#options = options;
   }
 
+  /** Returns one page of the ledger entries or journaled inputs that mention any of `keys`. The ledger is read first. */
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
     this.#read(done, async (snapshot) => {
       const [log, after] = cursor === null ? [LEDGER, WHOLE_LOG.after] : (JSON.parse(cursor) as Cursor);
@@ -54,6 +63,7 @@ export class PostgresHistory implements History {
     });
   }
 
+  /** Verifies the ledger entries at `indexes`, and returns a description of each problem. */
   check(indexes: readonly number[], done: HistoryDone<readonly string[]>): void {
     this.#read(done, async (snapshot) => {
       const head = await readLedgerHead(snapshot, this.#host);
@@ -78,6 +88,7 @@ export class PostgresHistory implements History {
   }
 }
 
+/** Returns the cursor that continues the journal after `last`, or null at its end. */
 function journalCursor(last: Place): string | null {
   return last === WHOLE_LOG.last ? null : JSON.stringify([JOURNAL, last]);
 }

@@ -39,7 +39,8 @@ export function storeFingerprint({ incarnation, commit_sequence: sequence, ledge
 }
 
 /**
- * No process may write to the store at `path` during the import. Fails if the host already exists. `name` also owns the blobs.
+ * Copies the store at `path` into the database as the host of the fleet `name`, which also becomes the owner of its blobs. No
+ * process may write to the store during the import. Fails if the host already exists.
  */
 export async function importStore(database: Database, path: string, name: string): Promise<ImportedStore> {
   if (isEncrypted(dirname(path)))
@@ -66,6 +67,7 @@ export async function importStore(database: Database, path: string, name: string
   }
 }
 
+/** Inserts the host's row. Also records the source's fingerprint, and the time before which its history was pruned. */
 async function createHost(transaction: Queryable, source: DatabaseSync, name: string): Promise<StoredHost> {
   const row = source.prepare('SELECT * FROM host').get() as unknown as HostRow;
   const { realm, host, incarnation, commit_sequence: sequence, committed_at: at, ledger_length: length, ledger_root: root } = row;
@@ -111,7 +113,10 @@ function* sourceTables(source: DatabaseSync, path: string): Generator<Table> {
   yield { name: 'ledger_key', columns: { key: 'text' }, rows: [...keys].filter((key) => key !== '').map((key) => [key]) };
 }
 
-/** Every dropped journal block left a marker row for its incarnation. Only the last marker of each incarnation is copied. */
+/**
+ * Yields the journal's rows. Wherever the source dropped a block of its journal, it left a marker row, which has sequence 0 and
+ * class 1. The primary key in PostgreSQL allows one such row per incarnation, so only the last is copied.
+ */
 function* journalCells(source: DatabaseSync): Generator<Cell[]> {
   const markers = new Map<number, Cell[]>();
   for (const { incarnation, sequence, class: kind, inputs, writes } of journalRows(source)) {
@@ -130,7 +135,10 @@ function fail(error: Error): never {
   throw error;
 }
 
-/** Inserts the rows, then reads them back and compares. Returns their number. */
+/**
+ * Inserts the rows in batches, then reads them back to verify the copy: `difference` is the sum of the source rows' hashes minus
+ * that of the stored rows, and must be 0. Returns the number of rows.
+ */
 async function copyTable(transaction: Queryable, { id }: StoredHost, { name, columns, rows }: Table): Promise<number> {
   const [names, types] = [Object.keys(columns).join(', '), Object.values(columns)];
   const insert = `INSERT INTO skein.${name} (host, ${names})

@@ -1,5 +1,8 @@
 /**
  * Signed checkpoints of a ledger in PostgreSQL, and its Merkle inclusion and consistency proofs, which read O(log n) rows each.
+ *
+ * A `note` is the signed text of a checkpoint, and its `origin` is the name of the ledger. A `LedgerHead` has the ledger's length
+ * and root as of the last commit, and its newest note.
  */
 import { equalBytes, hex, InvariantError } from '../../core/kernel/index.ts';
 import type { Checkpoint, LedgerProofData, NoteKey, NoteSigner, OpenedNote } from '../../core/protocol/index.ts';
@@ -37,8 +40,9 @@ export function openCheckpoint(note: string, host: StoredHost, keys: readonly No
 }
 
 /**
- * Signs a checkpoint of the head and stores it with its public key. Only the last checkpoint in every `CHECKPOINT_EVERY` entries
- * is kept. It has no timestamp, because the clocks of successive owners cannot order their checkpoints.
+ * Signs a checkpoint of the ledger's current length and root, and stores it with the signer's public key. It replaces earlier
+ * checkpoints in the same span of `CHECKPOINT_EVERY` entries. It has no timestamp, because the nodes that run the host one after
+ * another have different clocks, which could not order their checkpoints.
  */
 export async function signHead(database: Queryable, head: LedgerHead, signer: NoteSigner): Promise<string> {
   const note = signNote(checkpointText({ origin: hostLedgerOrigin(head), size: head.length, root: head.root }), signer, sha256);
@@ -66,7 +70,8 @@ export async function consistencyProof(
 }
 
 /**
- * Returns a description of each problem. Entries that no checkpoint covers yet are checked against the root of the last commit.
+ * Verifies the entries at `indexes` against the newest checkpoint, and returns a description of each problem. Entries that no
+ * checkpoint covers yet are checked against the root of the last commit.
  */
 export async function checkEntries(from: Queryable, head: LedgerHead, indexes: readonly number[]): Promise<readonly string[]> {
   const opened = head.note === null ? null : openCheckpoint(head.note, head, await recordedKeys(from, head));
@@ -120,7 +125,11 @@ async function entryAt(from: Queryable, host: StoredHost, index: number): Promis
   return row === undefined ? null : storedEntry(host, row);
 }
 
-/** Runs `compute` once to learn which nodes it reads, fetches them, and runs it again. Returns null if any are missing. */
+/**
+ * Runs a synchronous Merkle computation on tree nodes that are in the database. `compute` runs once on placeholders to learn
+ * which tree nodes it reads, and again once they are fetched. A tree node is stored with the last entry of its subtree. Returns
+ * null if any are missing.
+ */
 async function withNodes<T>(from: Queryable, { id }: StoredHost, compute: (nodes: ReadMerkleNode) => T): Promise<T | null> {
   try {
     const needed: number[] = [];

@@ -17,25 +17,33 @@ import { entriesIn, FLEET_REALM, journalIn, type LedgerHead, OF_FLEET, streamRow
 import { openCheckpoint, recordedKeys } from './ledger-proofs.ts';
 
 const FINDINGS_MAX = 100;
+/** A regular expression for a reference to a blob in a record's JSON. It captures the blob's hash. */
 const BLOB_REFERENCE = `"${BLOB_FIELD.replaceAll(/[$.]/g, '[$&]')}":[{][^{}]*"sha256":"([0-9a-f]{64})"`;
 
 /** A signed checkpoint that was saved outside the database. */
 export interface KeptNote {
   readonly note: string;
-  /** Its description in findings, such as `the saved checkpoint`. */
+  /** The checkpoint's name in problem reports, such as `the saved checkpoint`. */
   readonly what: string;
 }
 
 export interface LedgerEvidence {
-  /** Read these before the snapshot begins, or they may be newer than it. */
+  /**
+   * Checkpoints saved outside the database. Read them before the database snapshot begins, or they may cover entries that the
+   * snapshot lacks.
+   */
   readonly kept: readonly KeptNote[];
-  /** Default: the keys in the database. */
+  /** The public keys that may sign checkpoints. Default: the keys in the database. */
   readonly keys?: readonly NoteKey[] | undefined;
   /** `no-key` means that the journal and records are encrypted with an unavailable key, so they are not checked. */
   readonly cipher?: StoreCipher | 'no-key' | null;
 }
 
-/** Verifies one ledger. `head` must come from the same snapshot. */
+/**
+ * Verifies one ledger: recomputes its Merkle tree entry by entry, and compares the root at each checkpoint's size. Ledgers of
+ * fleets and flows (`DIGESTED_REALM`) also contain a digest of each commit, so their journal and records are checked too. `head`,
+ * the ledger's committed length and root, must come from the same snapshot.
+ */
 export async function verifyLedger(
   snapshot: Queryable,
   head: LedgerHead,
@@ -63,6 +71,7 @@ export async function verifyLedger(
   return withJournal(verdict, await checkJournal(snapshot, head, cipher));
 }
 
+/** Checks the journal and the records against the commit digests in the ledger, and that the blobs in the journal exist. */
 async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: StoreCipher | null): Promise<JournalCheck> {
   const check = new JournalCheck(cipher);
   // Tampered ciphertext is passed on undecrypted, so that it is reported as a digest mismatch.
@@ -75,6 +84,7 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
   };
   const rows = journalIn(snapshot, { ...head, cipher: null }, WHOLE_LOG);
   let row = await rows.next();
+  // Passes `check` the journal rows up to the commit whose digest it has just read from the ledger.
   const takeDue = async (): Promise<void> => {
     for (; row.done !== true && check.isDue(row.value); row = await rows.next())
       check.row(
@@ -102,7 +112,7 @@ export interface BlobVerdict {
   readonly blobs: number;
   /** The number of encrypted blobs for which this process has no key. */
   readonly unchecked: number;
-  /** The first findings. */
+  /** Descriptions of the problems found, at most `FINDINGS_MAX` from each of the two checks. */
   readonly findings: readonly string[];
 }
 
@@ -128,7 +138,8 @@ export async function verifyBlobs(
     if (found === sha256 || cipher === 'no-key' || findings.length === FINDINGS_MAX) continue;
     if (!(await decryptsTo(sha256))) findings.push(`blob ${sha256} was changed: it does not match its hash`);
   }
-  // A dead letter contains its message as a JSON string, with escaped quotes.
+  // Finds blobs that a record refers to but that do not exist. A dead letter contains its message as a JSON string, so its quotes
+  // are unescaped first.
   const missing = `
     SELECT DISTINCT named[1] AS sha256 FROM skein.record r,
       regexp_matches(CASE WHEN "table" = 'dead' THEN replace(value, chr(92) || '"', '"') ELSE value END, $3, 'g') AS named

@@ -8,8 +8,9 @@ import type { ServerAddress } from './address.ts';
 import type { Connector } from './connector.ts';
 
 interface Connection {
+  /** An index into the list of servers. */
   readonly server: number;
-  /** Null until the server has confirmed that it is a primary. */
+  /** The server's timeline id, which grows with each failover. Null until the server has confirmed that it is a primary. */
   timeline: number | null;
 }
 
@@ -22,7 +23,7 @@ export class Primary {
   #current = 0;
   #timeline = 0;
 
-  /** `onReached` is called with the probe's connection whenever a search reaches the primary. */
+  /** `onReached` is called with the probe's connection whenever `search` finds the primary. */
   constructor(servers: readonly ServerAddress[], connector: Connector, onReached: (probe: Pg.Client) => Promise<void>) {
     this.#servers = servers;
     this.#connector = connector;
@@ -34,7 +35,7 @@ export class Primary {
     return this.#current;
   }
 
-  /** Moves on to the next server, unless that has already happened since `server` was tried. */
+  /** Moves on from `server`, which could not be used, to the next one. Does nothing if `server` is no longer current. */
   skip(server: number): void {
     if (this.#current === server) this.#current = (server + 1) % this.#servers.length;
   }
@@ -45,7 +46,10 @@ export class Primary {
     client.once('end', () => this.#connections.delete(client));
   }
 
-  /** Resolves with false if the client's server is a standby. A confirmed primary is not asked again on that connection. */
+  /**
+   * Resolves with false if the client's server is a standby. Once the server has answered that it is a primary, later calls for
+   * the same client make no query.
+   */
   async accepts(client: Pg.Client): Promise<boolean> {
     const connection = this.#connections.get(client);
     // If the connection has ended, its next query reports that.
@@ -55,6 +59,7 @@ export class Primary {
     return connection.timeline !== null;
   }
 
+  /** Probes every server to find the primary, except those that are being probed already. */
   search(): void {
     for (const server of this.#servers.keys()) if (!this.#probes.has(server)) void this.#probe(server);
   }
@@ -76,7 +81,7 @@ export class Primary {
       this.#adoptPrimary(server, timeline);
       if (server === this.#current) await this.#onReached(probe);
     } catch {
-      // The overdue request reports its own failure.
+      // A failed probe is ignored: the overdue request that started the search reports its own failure.
     } finally {
       const probe = this.#probes.get(server);
       this.#probes.delete(server);
@@ -84,6 +89,10 @@ export class Primary {
     }
   }
 
+  /**
+   * Makes `server` current, unless a newer timeline is known. Closes the connections to older primaries, and the unconfirmed
+   * connections to other servers.
+   */
   #adoptPrimary(server: number, timeline: number): void {
     if (timeline < this.#timeline) return;
     [this.#current, this.#timeline] = [server, timeline];

@@ -1,6 +1,6 @@
 /**
- * Garbage-collects a fleet's blobs: those that no record, journaled input, ledger entry or surviving blob of any partition refers
- * to.
+ * Garbage-collects a fleet's blobs by mark and sweep. A blob is deleted if it is old enough and nothing in any partition refers
+ * to it: no record, journaled input, ledger entry or other surviving blob.
  */
 import { hash } from 'node:crypto';
 import type { PruneRecord } from '../../core/ports/history.ts';
@@ -23,7 +23,10 @@ import {
 import { openKeys } from './prune.ts';
 
 const STATEMENT_ROWS = 200;
-/** An SQL condition for blobs old enough to delete. Storing a blob again updates its `used_at`. */
+/**
+ * An SQL condition for blobs old enough to delete. A blob of an erasure (`$3`) must not have been stored since the erasure, `$4`
+ * ms ago. Any other blob must be older than both the time `$2` and the minimum age. Storing a blob again updates its `used_at`.
+ */
 const IS_OLD = `used_at < CASE WHEN sha256 = ANY($3) THEN now() - $4 * interval '1 millisecond'
   ELSE least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds') END`;
 
@@ -31,7 +34,10 @@ export interface FleetSweep {
   readonly fleet: string;
   /** Blobs stored after this time, or within the last hour, are kept. */
   readonly before: number;
-  /** Blobs to delete even if they are newer, unless they were stored again after `since`. */
+  /**
+   * The hashes of blobs that an erasure removes. They may be deleted even if they are newer than `before`, unless they were
+   * stored again after the time `since`.
+   */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
   /** The source of the cipher, because references are searched for in decrypted text. */
   readonly keys: CipherSource | null;
@@ -59,6 +65,10 @@ function ageValues({ fleet, before, erased }: FleetSweep): unknown[] {
   return [fleet, before, erased?.names ?? [], Date.now() - (erased?.since ?? 0)];
 }
 
+/**
+ * Returns the hashes of the blobs to delete. All old blobs start as `unused`. Each reference that is found moves a blob to
+ * `kept`, and the contents of those blobs are then searched for further references.
+ */
 async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<readonly string[]> {
   const { fleet, keys, assume, signal } = sweep;
   const unused = new Set<string>();
@@ -88,11 +98,16 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
   return [...unused];
 }
 
+/**
+ * Yields every text of a host that may refer to a blob: records, journal rows and ledger bodies. In a dry run, it skips what the
+ * pruning `assume` would remove.
+ */
 async function* referencingTexts(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
   const { cipher } = host;
   const records = 'SELECT key, value FROM skein.record WHERE host = $1';
   for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
     yield* [cipher?.decrypt(value) ?? value, key.toString()];
+  // The keys of unfinished work, whose journal rows a pruning keeps.
   const open = assume === undefined ? new Set<string>() : await openKeys(snapshot, host);
   let time = 0;
   for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {

@@ -15,7 +15,11 @@ import { PostgresStore } from './store.ts';
 const POLL_MS = 50;
 const RECORDED_MS_MAX = 60_000;
 
-/** `ask` sends a command to the host's owner. `head` must have been read before the pruning was planned. */
+/**
+ * Asks the node that owns the host to record the pruning, then polls until the entry appears in the ledger and has been applied.
+ * `sendToOwner` sends a command to that node. `head` must have been read before the pruning was planned: an entry at or after
+ * `head.length` counts as the new one.
+ */
 export async function pruneThroughOwner(
   database: Database,
   head: LedgerHead,
@@ -32,7 +36,10 @@ export async function pruneThroughOwner(
   }
 }
 
-/** `mayOpen` must return false while a node has the host's lease. A node that gets the lease later fences this process off. */
+/**
+ * Opens the host in this process, records the pruning and applies it. `mayOpen` must return false while a node has the host's
+ * lease. If a node gets the lease later, this process's writes are rejected.
+ */
 export async function pruneWithoutOwner(
   database: Database,
   head: LedgerHead,
@@ -43,6 +50,7 @@ export async function pruneWithoutOwner(
   const store = new PostgresStore({ database, realm, host, name, journal: 'contracts', mayOpen });
   const tables = 'SELECT DISTINCT room, "table" FROM skein.record WHERE host = $1';
   const rows = await database.query<{ room: string; table: string }>(tables, [head.id]);
+  // All tables are opened as cold, so that no records are loaded.
   const unread = rows.map(({ room, table }): TableName => [room, table]);
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>
     store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unread),

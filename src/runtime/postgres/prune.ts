@@ -1,6 +1,7 @@
 /**
- * Plans the pruning (deletion of old history) of a host in PostgreSQL, and applies the prunings that its ledger records. Every
- * step is idempotent.
+ * Plans the pruning (deletion of old history) of a host in PostgreSQL, and applies the prunings that its ledger records. A
+ * pruning deletes journal rows from before the time `before`, and reduces ledger entries to their hashes. It keeps the history of
+ * unfinished work. It is first recorded as a ledger entry of kind `erasure`, and then applied in idempotent steps.
  */
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
@@ -34,12 +35,15 @@ import { IS_ERASURE } from './history-tables.ts';
 import { postgresSearch } from './search-tables.ts';
 
 const STATEMENT_ROWS = 2000;
+/** The kinds of ledger entries that are never pruned. */
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
 
 interface PruningState {
   /** The ledger index of the last pruning that was applied. */
   readonly entry: number;
+  /** The time before which history has been pruned. */
   readonly cutoff: number;
+  /** Nothing remains to be pruned below this ledger index. */
   readonly settled: number;
 }
 
@@ -48,9 +52,11 @@ export async function readPruningState(from: Queryable, { id }: StoredHost): Pro
   return (await from.query<PruningState>(query, [id]))[0] ?? { entry: -1, cutoff: 0, settled: 0 };
 }
 
+/** Computes what pruning the history before the time `before` would remove, without changing anything. */
 export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
   const { settled } = await readPruningState(snapshot, host);
+  // Ledger entries are kept for unfinished work, and for the commits whose journal rows are kept.
   const kept = new Set(open);
   const onKept = (row: JournalRow): void => addKeptCommits([row], host.host, before, kept);
   const journal = { commits: 0, bytes: 0 };
@@ -77,7 +83,7 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
     const isSound = row.body !== null && findEntryDefect(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
     if (record === null) continue;
-    await postgresSearch(database, host).prune(record.before); // first, so that no indexer skips over the pruned commits
+    await postgresSearch(database, host).prune(record.before); // first, or the search indexer could skip over the pruned commits
     await pruneLedger(database, host, record, signal);
     await pruneJournal(database, host, record, signal);
     await finish(database, host, (done = row.index), record);
@@ -101,7 +107,11 @@ export async function openKeys(snapshot: Queryable, { realm, name, cipher }: Sto
   return keys;
 }
 
-/** Yields the journal rows that a pruning removes. A row without a time takes that of the previous row, or else of the next. */
+/**
+ * Yields the journal rows that a pruning removes: those from before the time `before` that do not concern the `open` keys of
+ * unfinished work. `onKept` gets the old rows that stay. A row without a time takes the time of the previous row or, at the start
+ * of the journal, of the next row that has one.
+ */
 export async function* expiredRows(
   snapshot: Queryable,
   host: StoredHost,
@@ -152,7 +162,9 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
 }
 
 /**
- * Records the progress, and deletes index blocks whose rows are gone. The last block of each log stays, to mark the index's end.
+ * Records that the pruning at ledger index `entry` is done, and advances `settled` to the first entry that could still be pruned.
+ * Also deletes the blocks of the history index (`history_block`) whose rows are gone. The last block of the ledger and of the
+ * journal stay, to mark how far the index reaches.
  */
 async function finish(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
   const { settled } = await readPruningState(database, host);

@@ -1,4 +1,12 @@
-/** The message search index of a host in PostgreSQL. Its tables are defined in `history-tables.ts`. */
+/**
+ * The message search index of a host in PostgreSQL, whose tables are defined in `history-tables.ts`. It is an inverted index:
+ *
+ * - `search_message` has a row per message. `position` is its time in units of 1/`POSITIONS_PER_MS` ms, plus `OPEN_POSITION`
+ * while it is unfinished. `letter` is the key of its dead letter, if any. `terms` are the hashes by which it can be found.
+ * - `search_term` has the postings: a row per term and message.
+ * - `search_head` (the head) has the indexer's progress. `at` is the time of the last indexed commit, and a write succeeds only
+ * if `revision` is still the one that the indexer read.
+ */
 import type { IndexHead, IndexQuery, IndexRow, SearchTables } from '../embedded/store/search-tables.ts';
 import { OPEN_POSITION, POSITIONS_PER_MS } from '../embedded/store/search-tables.ts';
 import type { Database, Queryable } from './database.ts';
@@ -11,8 +19,8 @@ const SAMPLE = 200; // postings sampled per term to choose the rarest
 
 export function postgresSearch(database: Database, host: StoredHost): SearchTables {
   const { id, cipher } = host;
-  // Encrypt whole values even if the store encrypts only certain fields, because an attribute may have the same name as one of
-  // them.
+  // Encrypts the whole value, even if the store encrypts only certain fields, because a message attribute may have the same name
+  // as one of those fields.
   const seal = (json: string): string => cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
   const open = async (text: string): Promise<string> =>
     text.startsWith('{') ? text : (await cipher!.decryptBytes(Buffer.from(text, 'base64'))).toString();
@@ -22,6 +30,7 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
   };
   return {
     name: `${database.name} ${host.name}`,
+    /** Returns the next block of journal rows for the indexer. */
     async journal(cursor) {
       const after = cursor === null ? WHOLE_LOG.after : (JSON.parse(cursor) as Place);
       const [probe] = await database.query<{ cutoff: number | null; next: string | null }>(
@@ -80,6 +89,8 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
       }),
     prune: (before) =>
       database.transaction(async (transaction) => {
+        // If the indexer has not reached `before`, the commits that it would read next are about to be pruned. The index is then
+        // emptied and starts again. Otherwise only old messages without a dead letter are removed.
         const isBehind = (await lockHead(transaction, id)) < before;
         const expired = `position < $2 ${isBehind ? '' : 'AND letter IS NULL'} ORDER BY position LIMIT ${DELETES_MAX}`;
         const below = isBehind ? 2 * OPEN_POSITION - 1 : before * POSITIONS_PER_MS;
@@ -99,7 +110,10 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
   };
 }
 
-/** Estimates the rarest term, as the one whose newest postings reach furthest back. Planner statistics cannot tell for a hash. */
+/**
+ * Estimates which of the query's terms is rarest. It samples each term's newest postings, and picks the term with the fewest, or
+ * else the one whose sample reaches furthest back. PostgreSQL's statistics do not help, because terms are hashes.
+ */
 async function rarestTerm(from: Queryable, host: number, query: IndexQuery): Promise<number> {
   if (query.terms.length === 1) return query.terms[0]!;
   const [rarest] = await from.query<{ term: number }>(
@@ -120,6 +134,7 @@ async function lockHead(transaction: Queryable, host: number): Promise<number> {
   return (await transaction.query<{ at: number }>(query, [host]))[0]!.at;
 }
 
+/** Deletes the messages that match `condition`, in which `$2` is `value`, and their postings. Returns the number of messages. */
 async function removeRows(transaction: Queryable, host: number, condition: string, value: unknown): Promise<number> {
   const [removed] = await transaction.query<{ count: number }>(
     `WITH gone AS (

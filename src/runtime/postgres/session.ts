@@ -8,7 +8,8 @@ import type * as Pg from 'pg';
 import { DEFAULT_SCHEMA, type StoreAddress } from './address.ts';
 
 const IDLE_TRANSACTION_MS = 5000; // a paused process must not hold locks that its successor needs
-// A plan cached while a table is small must still use its index. JIT is off because the seqscan penalty would trigger it.
+// Sequential scans are off, so that a plan cached while a table is small still uses the index once it has grown. JIT compilation
+// is off because PostgreSQL adds a huge cost to a plan that needs a sequential scan anyway, and that cost would trigger it.
 const DIRECT_SETTINGS = "SET enable_seqscan = off; SET jit = off; SET default_transaction_isolation = 'read committed'";
 
 /** A statement that each direct connection parses and plans once. */
@@ -21,6 +22,7 @@ export interface Prepared {
 export interface Request {
   /** Measured by `performance.now()`. */
   readonly sentAt: number;
+  /** The socket's `bytesWritten` before the statement was sent. */
   readonly bytesWrittenBefore: number;
 }
 
@@ -29,7 +31,8 @@ export class Session {
   /** An SQL comment prepended to every statement, which identifies the session in `pg_stat_activity` even through a pooler. */
   readonly tag: string = `/* skein ${randomBytes(6).toString('hex')} */`;
   /**
-   * Begins a READ COMMITTED transaction. Skein's locks and migrations need each statement to see everything committed before it.
+   * The SQL that begins a READ COMMITTED transaction. Skein's locks and migrations need each statement to see everything
+   * committed before it.
    */
   readonly begin: string;
   request: Request | null = null;
@@ -47,12 +50,13 @@ export class Session {
     return this.client.connection.stream as Socket;
   }
 
-  /** Call once, before the first statement. */
+  /** Detects a connection pooler, and applies the session settings if there is none. Call once, before the first statement. */
   async configure(): Promise<void> {
     const [server] = await this.query<{ pid: number; isolation: string }>(
       "SELECT pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation",
     );
-    // Detect a pooler: it reports a fake process id at startup, because it must route cancellations itself.
+    // A pooler gives the client a fake process id at startup, because it must route cancellations itself. That id then differs
+    // from the real one.
     this.#isPooled = server!.pid !== (this.client as Pg.PoolClient & { readonly processID: number }).processID;
     if (this.#isPooled) this.needsTransaction = server!.isolation !== 'read committed';
     else await this.query(DIRECT_SETTINGS);
@@ -71,8 +75,8 @@ export class Session {
 }
 
 /**
- * Substitutes the schema name, since `search_path` would be session state. This is safe because the name was validated and values
- * are never part of a statement's text.
+ * Replaces the default schema name `skein` in a statement with the configured one. Setting `search_path` instead would be session
+ * state. This is safe because the name was validated and values are never part of a statement's text.
  */
 function inSchema(text: string, schema: string): string {
   if (schema === DEFAULT_SCHEMA) return text;

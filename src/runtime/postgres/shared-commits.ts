@@ -1,15 +1,18 @@
 /**
- * Batches the commit groups of hosts that use the same database into shared statements, and so into shared transactions and
- * flushes. A group that the shared statement does not write is retried alone, so rejected data or a failed fencing check affects
- * only its own host.
+ * Combines the writes of several hosts that use the same database into one statement, so that they share a transaction and a disk
+ * flush. The unit is a commit group (`SealedGroup`): consecutive commits of one host, ready to write. A group is written only if
+ * it passes the fencing check, which confirms that no other process has taken over its host.
+ *
+ * A group that the shared statement does not write is retried alone, so rejected data or a failed check affects only its own
+ * host.
  */
 import { StoreError } from '../../core/ports/index.ts';
 import { GROUP_BYTES_MAX, type SealedGroup } from './commit-group.ts';
 import { writeGroup, writeGroups } from './commit-statement.ts';
 import type { Queryable } from './database.ts';
 
-const STATEMENTS_MAX = 2; // one flushes while the server executes the next
-const STALLED_MS = 50; // a statement that takes longer stops counting towards the limit
+const STATEMENTS_MAX = 2; // in flight at once: one flushes to disk while the server executes the next
+const STALLED_MS = 50; // a statement that takes longer stops counting towards `STATEMENTS_MAX`
 
 interface Waiting {
   readonly group: SealedGroup;
@@ -19,7 +22,7 @@ interface Waiting {
 
 const byDatabase = new WeakMap<Queryable, SharedCommits>();
 
-/** Like `writeGroup`, but batched with the waiting groups of other hosts. */
+/** Writes a group together with the waiting groups of other hosts. Resolves with whether it was written, as `writeGroup` does. */
 export function writeShared(database: Queryable, group: SealedGroup): Promise<boolean> {
   let shared = byDatabase.get(database);
   if (shared === undefined) byDatabase.set(database, (shared = new SharedCommits(database)));
@@ -72,7 +75,7 @@ class SharedCommits {
     void this.#run(batch).then(release);
   }
 
-  /** Never rejects. */
+  /** Writes a batch and settles the promise of each of its groups. Never rejects. */
   async #run(batch: readonly Waiting[]): Promise<void> {
     const [first] = batch;
     if (batch.length === 1) return writeGroup(this.#database, first!.group).then(first!.resolve, first!.reject);

@@ -1,4 +1,7 @@
-/** Makes `sslmode` behave as it does in libpq. By default, `pg` treats most modes as `verify-full` and never falls back. */
+/**
+ * Makes the `sslmode` of a database URL behave as it does in libpq, PostgreSQL's own client library. By default, the `pg` package
+ * treats most modes as `verify-full` and never falls back between TLS and plain connections.
+ */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +12,10 @@ type Changes = Readonly<Record<string, string | null>>;
 
 const PLAIN: Changes = { sslmode: 'disable' };
 
-/** Returns the ways to connect, in the order in which to try them. */
+/**
+ * Returns the ways to connect, each as changes to the URL, in the order in which to try them. `{}` leaves the URL as it is.
+ * `hasOwnTls` means that the caller supplies TLS settings from `SKEIN_TLS_*`, and `isSocket` that the server is on a Unix socket.
+ */
 export function tlsAttempts(
   parameters: URLSearchParams,
   { hasOwnTls, isSocket }: { readonly hasOwnTls: boolean; readonly isSocket: boolean },
@@ -22,7 +28,8 @@ export function tlsAttempts(
     throw new InvalidOptionError(`the store's URL has the parameter ${other}, which conflicts with SKEIN_TLS_*: remove it`);
   }
   if (root === 'system') return [{ sslmode: 'verify-full', sslrootcert: null }];
-  // These URLs were written for `pg`, so they keep the meaning that it documents.
+  // A URL with `uselibpqcompat`, or with TLS parameters but no `sslmode`, was written for `pg`, so it keeps the meaning that `pg`
+  // documents.
   if (parameters.has('uselibpqcompat') || (given === null && other !== undefined)) return [{}];
   const mode = given ?? (process.env['PGSSLMODE'] || 'prefer');
   if (isSocket) return [PLAIN];
@@ -37,7 +44,10 @@ export function tlsAttempts(
   return [root === null ? { ...encrypted, sslrootcert: authority } : encrypted];
 }
 
-/** Whether a server that refused a connection with TLS might accept one without, or the reverse. */
+/**
+ * Whether a server that refused a connection with TLS might accept one without, or the reverse. The SQLSTATE 28000 is a refused
+ * authorization, and 08P01 a protocol violation.
+ */
 export function mayAcceptOtherTransport(error: unknown): boolean {
   const { code = '' } = error as { readonly code?: string };
   return lacksTls(error) || /^(28000$|ERR_SSL_)/.test(code) || (code === '08P01' && /SSL required/.test(errorMessage(error)));

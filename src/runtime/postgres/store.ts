@@ -1,6 +1,8 @@
 /**
- * The `Store` port for one logical host in PostgreSQL. Any process can take the host over, and becomes its holder until another
- * does. While the database is unavailable, commits and reads wait instead of failing.
+ * The `Store` port for one host in PostgreSQL. The host is not tied to a process: any process can take it over, and is its
+ * *holder* until another does. A `Tenure` identifies one such period by incarnation and holder, and the database rejects writes
+ * from earlier ones. Consecutive commits are written together as a `CommitGroup`. While the database is unavailable, commits and
+ * reads wait instead of failing.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -39,11 +41,16 @@ type CommitDone = (error: StoreError | null, sequence: number) => void;
 /** The state of one opening of the store. */
 interface Session {
   readonly tenure: Tenure;
+  /** Inputs that will be journaled with the next commit. */
   readonly inputs: PendingInputs;
+  /** Groups that are not yet being written, with a callback for each of their commits. */
   readonly waiting: { readonly group: CommitGroup; readonly dones: CommitDone[] }[];
+  /** Aborted to stop waiting for an unavailable database. */
   readonly ended: AbortController;
   nextSequence: number;
+  /** The running write loop, if any. */
   writing: Promise<void> | null;
+  /** Once set, every later commit and read fails with it. */
   failure: StoreError | null;
 }
 
@@ -101,7 +108,8 @@ export class PostgresStore implements Store, Ledger, Journal {
     if (journal === undefined) group.add(encrypted, undefined);
     else if (realm !== DIGESTED_REALM) group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
     else {
-      // The digest covers the plaintext and is stored unencrypted, so that an auditor needs no key.
+      // In the realm of fleets and flows (`DIGESTED_REALM`), each commit adds a digest of itself to the ledger. The digest covers
+      // the plaintext and is stored unencrypted, so that an auditor needs no key.
       const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);
       group.add({ ...encrypted, entries: [...encrypted.entries, digest] }, encryptJournal(cipher, texts));
     }
@@ -131,7 +139,7 @@ export class PostgresStore implements Store, Ledger, Journal {
       const release = 'UPDATE skein.host SET holder = NULL WHERE realm = $1 AND host = $2 AND holder = $3';
       await database.query(release, [realm, host, this.#holder]);
     });
-    // Errors are ignored: if the holder could not be cleared, the next holder fences it off.
+    // Errors are ignored: if `holder` could not be cleared, the next takeover overwrites it.
     this.#changing = this.#callBack(closing, () => done(), undefined);
   }
 
@@ -186,7 +194,7 @@ export class PostgresStore implements Store, Ledger, Journal {
   async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
     const { database } = this.#options;
     const sealed = group.seal();
-    let attempts = 0; // a retry is not batched, in case this host caused the failure
+    let attempts = 0; // only the first attempt shares a statement with other hosts, in case this host caused the failure
     const attempt = async (): Promise<StoreError | null> =>
       (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed))
         ? null
@@ -194,9 +202,12 @@ export class PostgresStore implements Store, Ledger, Journal {
     return retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
   }
 
-  /** Determines why a statement wrote nothing. Returns null if an earlier attempt had committed and only its reply was lost. */
+  /**
+   * Determines why a statement wrote nothing. Returns null if an earlier attempt had committed and only its reply was lost.
+   * Otherwise another process has taken the host over, or the database has lost acknowledged commits.
+   */
   async #diagnoseUnwritten({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
-    // This is an UPDATE because only a write waits until a synchronous standby has the data that it reads.
+    // The no-op UPDATE is used instead of a SELECT, so that the answer comes only once a synchronous standby has this row too.
     const [row] = await this.#options.database.query<{ incarnation: string; holder: string | null; commit_sequence: string }>(
       'UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence',
       [id],

@@ -1,6 +1,7 @@
 /**
- * Takes over a logical host in PostgreSQL, which starts this process's tenure as its holder. It increments the host's
- * incarnation, which fences off every earlier holder, and resumes its ledger.
+ * Takes over a host that is stored in PostgreSQL. Such a host is not tied to a process: one process at a time is its *holder*,
+ * for a period called a *tenure*. A takeover increments the host's incarnation, so that writes of earlier holders are rejected,
+ * and restores the Merkle state that is needed to append to the ledger.
  */
 import { equalBytes } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
@@ -18,7 +19,7 @@ export interface LogicalHost {
   /** Encrypts record values, ledger bodies and the journal. */
   readonly cipher?: StoreCipher | null;
   readonly realm: string;
-  /** 12 hexadecimal digits. */
+  /** The host's id: 12 hexadecimal digits. */
   readonly host: string;
   /** The host's display name. */
   readonly name: string;
@@ -26,7 +27,7 @@ export interface LogicalHost {
   readonly journal?: 'contracts' | 'full';
   /**
    * Decides, in the opening transaction, whether this process may take the host, for example by checking its lease. It is called
-   * on every reopening. Default: only if no other holder has it open.
+   * on every reopening. By default, a host may be taken only if no other holder has it open.
    */
   readonly mayOpen?: (transaction: Queryable) => Promise<boolean>;
 }
@@ -44,6 +45,7 @@ export function beginTenure(options: LogicalHost, holder: string): Promise<Tenur
   return options.database.transaction((transaction) => takeOver(transaction, options, holder));
 }
 
+/** Makes `holder`, a unique id of the caller, the host's holder. Creates the host if it is new. */
 export async function takeOver(transaction: Queryable, options: LogicalHost, holder: string): Promise<Tenure> {
   const { database, realm, host, name, journal, mayOpen } = options;
   const [setting] = await transaction.query<{ value: string }>("SELECT current_setting('synchronous_commit') AS value");
@@ -66,6 +68,7 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
   const advance = 'UPDATE skein.host SET incarnation = $2, holder = $3, commit_sequence = 0 WHERE id = $1';
   await transaction.query(advance, [id, incarnation, holder]);
   if (journal !== undefined) {
+    // Each incarnation's journal starts with a row of sequence 0, which names the previous incarnation's last commit.
     const opening = incarnation === 1 ? { records: [] } : { follows: [incarnation - 1, Number(row.commit_sequence)] };
     const values = [id, incarnation, Buffer.from(JSON.stringify(opening))];
     await transaction.query("INSERT INTO skein.journal VALUES ($1, $2, 0, 0, $3, '')", values);
@@ -74,12 +77,13 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
 }
 
 /**
- * Restores the Merkle state of the ledger. It must match the host's row, since appending to a truncated ledger would hide the
- * damage.
+ * Restores the peaks of the ledger's Merkle tree (the roots of its complete subtrees), each from the last entry of its subtree.
+ * The length and root must match the host's row, since appending to a truncated ledger would hide the damage.
  */
 async function restoreMerkleRange(from: Queryable, row: HostRow, name: string): Promise<MerkleRange> {
   const length = Number(row.ledger_length);
   const needed: number[] = [];
+  // A first pass only collects the indexes of the entries to read. The entry at `length` is requested too, and must not exist.
   merklePeaks(length, (level, index) => {
     needed.push((index + 1) * 2 ** level - 1);
     return new Uint8Array(0);

@@ -5,17 +5,24 @@
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 
 const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
+/** Returns SQL that reads a big-endian integer at the byte offset `from` of a ledger entry's header. */
 const headerNumber = (from: number, bytes: number): string =>
   `('x' || encode(substring(e.header FROM ${from + 1} FOR ${bytes}), 'hex'))::bit(${bytes * 8})::bigint`;
+/** SQL that splits a host's name, `<fleet>/<partition>`, into two columns. */
 const PLACE = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
 
-// jsonb cannot contain U+0000 or a lone surrogate, the only kind that JSON.stringify escapes, so these become U+FFFD. Escaped
-// backslashes are rewritten first, so that every remaining backslash starts an escape.
+// `STORABLE` is SQL that makes the JSON text `given` acceptable to jsonb, which cannot contain U+0000 or a lone surrogate. Their
+// escapes become U+FFFD. (JSON.stringify escapes a surrogate only if it is alone.) Escaped backslashes are rewritten first, so
+// that every remaining backslash starts an escape.
 const BACKSLASH = 'chr(92)';
 const STORABLE = `regexp_replace(
   replace(given, ${BACKSLASH} || ${BACKSLASH}, ${BACKSLASH} || 'u005c'),
   ${BACKSLASH} || ${BACKSLASH} || 'u(0000|d[89a-f][0-9a-f]{2})', ${BACKSLASH} || ${BACKSLASH} || 'ufffd', 'gi')`;
 
+/**
+ * In the body of a decision, `took` is the message's type, `said` marks a completed message and `gave_up` a failed one. Agents
+ * named `skein-*` are system agents, which `skein.messages` leaves out.
+ */
 export const VIEWS: string = `
   CREATE FUNCTION skein.json_of(given text) RETURNS jsonb LANGUAGE plpgsql IMMUTABLE STRICT AS $$
     BEGIN RETURN ${STORABLE}::jsonb;

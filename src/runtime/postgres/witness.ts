@@ -26,7 +26,10 @@ export function nodeSigner(path: string, name: string): NoteSigner {
   return signerBeside(key, name);
 }
 
-/** Makes one pass over the ledgers that the node can reach, and returns the problems found. */
+/**
+ * Makes one pass over the ledgers that the node can reach, and returns the problems found. `path` is the node's witness file, and
+ * `maySign` tells whether the node owns a ledger. Ledgers in `unreached` regions are not reported as missing.
+ */
 export async function witnessLedgers(
   { databases, unreached }: FleetStores,
   fleet: string,
@@ -52,6 +55,11 @@ export async function witnessLedgers(
   return problems;
 }
 
+/**
+ * Checks one ledger, signs a new checkpoint if `maySign` and the ledger has grown, and countersigns the newest checkpoint.
+ * `known` is the last checkpoint that this node countersigned. `head` has the ledger's current length and root, and in `note` its
+ * newest signed checkpoint. Returns a problem, worded to follow "the ledger X", or null.
+ */
 async function witnessLedger(
   database: Database,
   head: LedgerHead,

@@ -7,6 +7,10 @@ import { randomUUID } from 'node:crypto';
 import type { RowsPage, RowsWrite, SharedRow } from '../../core/contracts/memory-rows.ts';
 import type { RedisServer } from './server.ts';
 
+/**
+ * Returns the store's id and version, then the key, version and bytes of at most `ARGV[2]` rows that are newer than the version
+ * `ARGV[1]`. In both scripts, `KEYS` are the head, the rows, the versions and the claims.
+ */
 const READ = `
 local head = redis.call('HMGET', KEYS[1], 'id', 'version')
 local answer = { head[1] or '', head[2] or '0' }
@@ -21,8 +25,11 @@ end
 return answer`;
 
 /**
- * Arguments: the expected id and version, an id for a new store, and the number of rows. Then follow the key, expected version
- * and bytes of each row, and the key and value of each claim. Returns 0 if a condition fails.
+ * Writes rows and claims if every expected value matches and none of the claims exists yet. Otherwise returns 0.
+ *
+ * Arguments: the store's expected id and version, an id to use if the store is new, and the number of rows. Then follow the key,
+ * expected version and bytes of each row, and the key and value of each claim. An empty expected version matches any, and empty
+ * bytes delete the row.
  */
 const WRITE = `
 local head = redis.call('HMGET', KEYS[1], 'id', 'version')

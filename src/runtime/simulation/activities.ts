@@ -22,18 +22,24 @@ export interface SimActivityContext {
 export interface SimActivity<P = never, R = unknown> {
   /** `finally` blocks run if the activity is stopped from outside. */
   run(payload: P, context: SimActivityContext): Generator<ActivityStep, Outcome<R>, void>;
-  /** Whether it can keep running after its host crashes. False for programs that the process supervisor kills with the host. */
+  /**
+   * Whether the activity can keep running as an orphan after its host crashes. False for programs that the process supervisor
+   * kills with the host.
+   */
   readonly orphan: boolean;
 }
 
 export interface SimActivitiesOptions {
   readonly timeline: Timeline;
   readonly random: Random;
+  /** The activities by name. */
   readonly table: ReadonlyMap<string, SimActivity>;
   /** Host time, in which deadlines are given. Default: virtual time. */
   readonly now?: () => Millis;
   readonly resultDelayMax?: () => Millis;
+  /** The probability that a started activity gets an injected failure. */
   readonly activityFailed?: () => number;
+  /** The probability that an orphan takes each further step. */
   readonly orphanStep?: () => number;
   /** Called at each named point while the host lives. Returns false if the host crashed there. */
   readonly reaches?: (request: ActivityRequest, step: string) => boolean;
@@ -42,7 +48,7 @@ export interface SimActivitiesOptions {
 interface Running {
   readonly request: ActivityRequest;
   readonly steps: Generator<ActivityStep, Outcome, void>;
-  /** Null once the host has crashed. */
+  /** Receives the outcome. Null once the host has crashed. */
   done: ((outcome: Outcome) => void) | null;
   /** Steps until an injected failure, or -1 for none. */
   failIn: number;
@@ -66,7 +72,10 @@ export class SimActivities implements Activities {
   readonly #orphanStep: () => number;
   readonly #reaches: (request: ActivityRequest, step: string) => boolean;
   readonly #running = new HighChurnMap<Running, true>();
-  /** Start counts by idempotency key. They seed each run's random stream, which is thus independent of other activities. */
+  /**
+   * How often each idempotency key was started. The key and count seed the start's random stream, which is thus independent of
+   * other activities.
+   */
   readonly #starts = new Map<string, number>();
 
   constructor(options: SimActivitiesOptions) {
@@ -148,6 +157,10 @@ export class SimActivities implements Activities {
     for (const running of this.#running.keys()) if (running.orphan) this.#kill(running);
   }
 
+  /**
+   * Runs an activity to its next `yield` and schedules the step after it. An injected failure strikes when `failIn` reaches 0, or
+   * replaces the result if the activity finishes sooner.
+   */
   #advance(running: Running): void {
     running.next = null;
     if (running.failIn === 0 && !running.orphan) {
@@ -170,7 +183,9 @@ export class SimActivities implements Activities {
     this.#reaches(running.request, step.value.at);
   }
 
-  /** Only the first outcome counts. It is delivered after a delay, during which the host may crash. */
+  /**
+   * Ends an activity, unless it has an outcome already. The outcome is delivered after a delay, during which the host may crash.
+   */
   #end(running: Running, outcome: Outcome): void {
     if (running.outcome !== null || !this.#running.has(running)) return;
     running.outcome = outcome;

@@ -1,7 +1,9 @@
 /**
- * A simulated bus between hosts and their callers. Delivery is at least once, and in order per sender, receiver and priority.
- * Each message gets a seeded delay and is sometimes duplicated. A group message goes to the members at the time of sending, and
- * each copy travels independently. A message without a receiver waits until it expires.
+ * A simulated bus between hosts and their callers. Delivery is at least once, and in order per *lane*: a sender, receiver and
+ * priority. Each message gets a seeded delay and is sometimes duplicated. A group message goes to the members at the time of
+ * sending, and each copy travels independently. A message without a receiver waits until it expires.
+ *
+ * This class simulates only the transit. An `Exchange` queues the messages that have arrived and hands them to their receivers.
  */
 import type { Millis, Random } from '../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../core/ports/index.ts';
@@ -19,6 +21,7 @@ export interface SimBusOptions extends Partial<Omit<ExchangeOptions, 'onReady'>>
   readonly timeline: Timeline;
   readonly random: Random;
   readonly messageDelayMax?: () => Millis;
+  /** The probability that a message is delivered twice. */
   readonly duplicate?: () => number;
   /** The clock that senders use to timestamp their messages. */
   readonly now?: () => Millis;
@@ -97,7 +100,7 @@ export class SimBus implements Bus, Membership {
       const left = this.#inFlight.get(address)! - 1;
       if (left === 0) this.#inFlight.delete(address);
       else this.#inFlight.set(address, left);
-      this.#arriving = true; // deliver in this event instead of scheduling another
+      this.#arriving = true; // keeps `onReady` from scheduling a delivery, since one follows below
       this.#exchange.arrive(address, envelope);
       this.#arriving = false;
       this.#deliver();
@@ -111,6 +114,7 @@ export class SimBus implements Bus, Membership {
     this.#scheduleSweep();
   }
 
+  /** Schedules the removal of expired messages for when the next one expires. */
   #scheduleSweep(): void {
     const left = this.#exchange.expiry - this.#now() + 1;
     if (!Number.isFinite(left)) return;

@@ -1,7 +1,8 @@
 /**
- * A host's simulated clock in virtual time. The `Oscillator` models the machine's clock, which outlives its processes: it has a
- * constant offset, drifts by some parts per million, and is sometimes set. Readings never go backwards. A clock set back is
- * slewed at 500 ppm, and a clock set forward jumps. Timers may fire late, but never early.
+ * A host's simulated clock. *Virtual time* is the simulation's true time, and *host time* is what the clock shows. The
+ * `Oscillator` models the machine's clock, which outlives its processes: it has a constant offset, drifts by some parts per
+ * million (ppm), and is sometimes set. Readings never go backwards: a clock that is set back is slewed, which means that it runs
+ * 500 ppm slower until it has lost the difference. A clock set forward jumps. Timers may fire late, but never early.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Clock } from '../../core/ports/index.ts';
@@ -10,7 +11,7 @@ import type { Scheduled, Timeline } from './timeline.ts';
 /** Host time at virtual time 0. It is a realistic date, so that no code can rely on small timestamps. */
 export const EPOCH: Millis = 1_800_000_000_000;
 
-const SLEW_PPM = 500; // the maximum slew rate of a time daemon; one second takes 33 minutes
+const SLEW_PPM = 500; // the maximum slew rate of a time daemon; correcting one second takes 33 minutes
 
 export class Oscillator {
   readonly #timeline: Timeline;
@@ -41,7 +42,7 @@ export class Oscillator {
     return Math.floor(this.#at(now));
   }
 
-  /** Returns the virtual time at which this clock will show `host` at its current rate, rounded up. */
+  /** Returns the virtual time, rounded up, at which this clock will show the given host time if its rate stays the same. */
   reaches(host: Millis): Millis {
     const ahead = host - this.now();
     if (ahead <= 0) return this.#timeline.now;

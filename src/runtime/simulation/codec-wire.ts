@@ -1,8 +1,11 @@
 /**
- * Runs the real wire codec on the simulated network. Frames between hosts travel in a session, which comes from a handshake,
- * authenticates with a MAC, rejects replays and ends with its process. Frames to or from other callers are signed. This is much
- * slower than passing frozen envelopes, so only a few seeds use it, to show that both behave alike. The `crypto` argument decides
- * whether keys and signatures are real too. Handshakes take no virtual time.
+ * Runs the real wire codec on the simulated network, whose default is to pass envelopes as objects without encoding them. The
+ * codec is much slower, so only a few seeds use it, to show that both behave alike.
+ *
+ * A frame is a batch of messages. Between two hosts, frames travel in a session that a handshake sets up. The session
+ * authenticates each frame with a MAC, rejects replays, and ends when either process crashes. Frames to or from a caller that is
+ * not a host are signed instead. The `crypto` argument decides whether keys and signatures are real too. Handshakes take no
+ * virtual time.
  */
 import { assert, hex, type Millis, type Random, utf8 } from '../../core/kernel/index.ts';
 import {
@@ -25,7 +28,7 @@ import {
 import type { Wire } from './network.ts';
 
 const NOT_A_HOST = '000000000000'; // the host id in frames from callers that are not hosts
-const NOW: Millis = 0; // sessions do not expire in a run shorter than an hour
+const NOW: Millis = 0; // a fixed time will do, since sessions do not expire in a simulation shorter than an hour
 
 interface Peer {
   readonly key: SeedSigner;
@@ -33,12 +36,16 @@ interface Peer {
   readonly host: string | null;
   /** The number of frames that it has signed. */
   signed: number;
-  /** Outgoing sessions by peer address. `hears` has the incoming ones by session id. */
+  /** The sessions for sending, by the receiver's address. */
   readonly speaks: Map<string, Session>;
+  /** The sessions for receiving, by session id. */
   readonly hears: Map<string, Session>;
 }
 
-/** `contracts` must include the contract of every message sent, or that message cannot be encoded. */
+/**
+ * Returns a `Wire` that encodes frames (`seal`), decodes them (`open`), drops a crashed process's sessions (`forget`) and
+ * corrupts frames (`damage`). `contracts` must include the contract of every message sent, or that message cannot be encoded.
+ */
 export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire {
   const table = new WireTable(contracts);
   const contractsHash = crypto.hash(utf8(contracts.map(({ hash }) => hash).join()));
@@ -79,6 +86,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     }
     return finish.session!;
   };
+  // Returns the function that authenticates frames received by the address `at`. Its result is a refusal, or null to accept.
   const unseal =
     (at: string): Unseal =>
     ({ authentication, key, sequence, from }, bytes, tag) => {
@@ -133,6 +141,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       const frame = openFrame(bytes, table, unseal(at));
       if (!frame.ok) return null;
       if (frame.value.header.authentication === 'session') {
+        // Opens every session frame a second time, to check that a replay is rejected.
         const replay = openFrame(bytes, table, unseal(at));
         assert(!replay.ok && replay.refusal.reason === 'duplicate', `${at} accepted a replayed frame`);
       }

@@ -1,7 +1,8 @@
 /**
- * The halt record of a simulated fleet, and the permission leases without which a host starts no effect. An order becomes durable
- * after one delay and reaches each host after another, unless that host is partitioned. Leases renew twice a second, but are
- * computed on demand, so an idle fleet generates no events.
+ * Simulates halts. `SimHaltRegister` is the fleet's shared log of halt orders (`HaltRecord`), and `SimHalt` is one host's view of
+ * it. An order becomes durable after one delay and reaches each host after another, unless a network partition has cut that host
+ * off. A host starts effects only while it has a permission lease, so a host that is cut off soon stops. Leases renew twice a
+ * second, but are computed on demand, so an idle fleet generates no events.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Halt, HaltRecord, PermissionLease } from '../../core/ports/index.ts';
@@ -50,6 +51,7 @@ export class SimHaltRegister {
     });
   }
 
+  /** Returns the highest epoch of the orders that were durable at `time`. */
   epochAt(time: Millis): number {
     return this.#durable.reduce((epoch, { record, at }) => (at <= time ? Math.max(epoch, record.epoch) : epoch), 0);
   }
@@ -101,6 +103,7 @@ export class SimHalt implements Halt {
     this.#listeners.push(listener);
   }
 
+  /** Returns the lease from the last renewal that reached this host, with its end on the host's monotonic clock. */
   lease(): PermissionLease | null {
     const { now } = this.#timeline;
     const renewed = Math.floor((this.#partitionedAt ?? now) / RENEWAL_MS) * RENEWAL_MS;

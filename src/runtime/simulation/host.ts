@@ -1,7 +1,10 @@
 /**
- * A simulated host process that can crash: the real `Host` on simulated ports, with a numbered step at every boundary where a
- * crash can strike. A crash disables all ports of that process lifetime (a "life"), loses whatever was not durable, and orphans
- * or kills its activities. After a delay, a new life opens the same store. Callers resend each message until it is acknowledged.
+ * A simulated host process that can crash: the real `Host` on simulated ports, with a crash point (a *step*) at every boundary
+ * between them. A crash disables all ports of that process lifetime (a *life*) and loses whatever was not durable. Its activities
+ * are killed, or run on as orphans. After a delay, a new life opens the same store. Callers resend each message until it is
+ * acknowledged. A *violation* is a broken invariant, which is reported to the `Simulation`.
+ *
+ * The main steps, by name:
  *
  *   message, turn, wake, outcome   an input arrives
  *   handled                        its commit is built, but not yet issued
@@ -36,9 +39,10 @@ import { type CrashKind, type SimDisk, SimStore } from './store.ts';
 export interface SimHostOptions {
   readonly simulation: Simulation;
   readonly realm: string;
-  /** 12 hexadecimal digits. */
+  /** The host's id: 12 hexadecimal digits. */
   readonly host: string;
   readonly rooms: readonly (() => Actor)[];
+  /** The simulated activities by name. */
   readonly table: ReadonlyMap<string, SimActivity>;
   readonly permit?: Permit;
   readonly gate?: Gate;
@@ -47,14 +51,16 @@ export interface SimHostOptions {
   readonly survives?: Survives;
   /** Default: a new, empty one. */
   readonly disk?: SimDisk;
-  /** Passed to the host. The default is a small 24,576, because the table is reallocated at every start. */
+  /**
+   * How many idempotency keys the host remembers. The default is only 24,576, because their table is reallocated at every start.
+   */
   readonly idempotencyKeysMax?: number;
   /** The machine's clock. Default: one without drift, offset by `clockOffset`. */
   readonly oscillator?: Oscillator;
   readonly clockOffset?: Millis;
   /** The host's port on a simulated network. If set, senders do their own resending, instead of this class. */
   readonly bus?: Bus;
-  /** Leaves the host's writes out of the run's hash, which is about 10% faster if runs are not compared. */
+  /** Leaves the host's writes out of the hash by which two simulations are compared. This is about 10% faster. */
   readonly unhashed?: true;
   /** Whether the host restarts after a crash. Default: true. */
   readonly restarts?: boolean;
@@ -199,7 +205,7 @@ export class SimHost {
 
   /** Handles a failed open. A corrupt disk is restored, as an operator would do. Any unexpected error is a violation. */
   #onOpenFailed(error: Error): void {
-    if (error === this.#haltReadError) return this.crash(); // restart until the halt record is reachable
+    if (error === this.#haltReadError) return this.crash(); // the halt orders could not be read, so restart and try again
     if (!(error instanceof StoreError && error.code === 'corrupt'))
       return this.#simulation.violation('host-failed', `open: ${error.message}`);
     this.crash();
@@ -244,7 +250,8 @@ export class SimHost {
   }
 
   #deliver(host: Host, envelope: Envelope): void {
-    // Another host is acknowledged by a message, as on a real bus.
+    // On a simulated network, a sending host gets its acknowledgement as a message, as on a real bus. Other senders get a
+    // callback.
     const toHost = this.#networked && envelope.source.startsWith('host:');
     const delivered = host.deliver(envelope, toHost ? null : this.#acknowledged(envelope));
     if (delivered.ok) return;
@@ -277,7 +284,10 @@ export class SimHost {
     return this.#options.bus !== undefined;
   }
 
-  /** Passes a crash point. Returns true if `life` is the current one and survives it. */
+  /**
+   * Passes a crash point, at which the simulation may crash the host. Returns true if `life` is the current one and survives.
+   * `subject`, `sequence` and `digest` describe the step in the simulation's record of events.
+   */
   #survivesStep(life: Life | null, step: string, subject = '', sequence = -1, digest = 0): boolean {
     if (life === null || life !== this.#life) return false;
     if (!this.#simulation.dies(step, subject, sequence, this.#number, digest)) return true;
@@ -298,6 +308,9 @@ export class SimHost {
     }
   }
 
+  /**
+   * Puts a crash point before each callback of the halt port, and converts lease times from virtual time to this life's clock.
+   */
   #wrapHalt(halt: Halt, enter: (step: string, run: () => void) => void): Halt {
     const startedAt = this.#simulation.now;
     return {

@@ -24,7 +24,10 @@ export interface NetworkFaults {
   readonly messageDelayMax: Millis;
 }
 
-/** The encoding of frames in transit. `open` returns null for a frame that was corrupted or fails authentication. */
+/**
+ * The encoding of frames in transit. `seal` encodes a frame. `open` decodes it for the receiver `at`, and returns null if it was
+ * corrupted or fails authentication.
+ */
 export interface Wire {
   seal(envelopes: readonly Envelope[], from: string, to: string): EncodedFrame;
   open(sealed: EncodedFrame, at: string): readonly Envelope[] | null;
@@ -53,14 +56,17 @@ export type LossReason = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 
 
 const ENDPOINTS_MAX = 128; // hosts plus callers; the link tables have its square as their size
 const WAITING_MAX = 4096; // messages queued for a receiver that is full
-const PRESSURE = 1024; // the backpressure threshold of the `Bus` port
+const PRESSURE = 1024; // a receiver with more pending messages than this causes backpressure
 const PRIORITIES = 4;
 
 interface Endpoint {
   readonly index: number;
   readonly address: string;
   receive: Receive | null;
-  /** One queue per priority. A declined message stays at its head. */
+  /**
+   * Messages that have arrived but were not yet accepted, in one queue per priority. A message that the receiver declines stays
+   * at the head of its queue.
+   */
   readonly waiting: [Envelope[], Envelope[], Envelope[], Envelope[]];
   inFlight: number;
   /** Incremented on every crash. */
@@ -75,6 +81,7 @@ interface Frame {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly priority: Priority;
+  /** The frame's index in its sender's `filling`. */
   readonly line: number;
   readonly envelopes: Envelope[];
 }
@@ -143,7 +150,10 @@ export class SimNetwork {
     };
   }
 
-  /** Carries an out-of-band signal, such as an acknowledgement. It can be dropped or delayed like a message, in its own order. */
+  /**
+   * Calls `run(argument)` as if it had travelled over the link, for signals that are not messages, such as acknowledgements.
+   * Signals can be dropped or delayed like messages. They are ordered among themselves, but not relative to messages.
+   */
   carry<T>(from: string, to: string, run: (argument: T) => void, argument: T): void {
     const [sender, receiver] = [this.#endpoint(from), this.#endpoint(to)];
     const at = this.#arrivalTime(sender.index, receiver.index, 0, 0, this.#faults());
@@ -216,7 +226,10 @@ export class SimNetwork {
     this.#timeline.post(at, this.#arrive, { to, life: to.life, messages, from: from.index, priority, sealed });
   }
 
-  /** Applies the link's faults. Returns the arrival time, or -1 if the frame is lost. */
+  /**
+   * Applies the link's faults. Returns the arrival time, or -1 if the frame is lost. `lane` is 1 for messages, which are ordered
+   * per priority, and 0 for the signals of `carry`, which have an order of their own.
+   */
   #arrivalTime(from: number, to: number, priority: Priority, lane: 0 | 1, faults: NetworkFaults): Millis {
     const link = from * ENDPOINTS_MAX + to;
     if (this.#cuts[link]! > 0) {
@@ -236,6 +249,10 @@ export class SimNetwork {
     return at;
   }
 
+  /**
+   * Hands a frame's messages to the receiver, and queues those that it cannot take yet. The receiver may crash on any message, so
+   * its `life` is checked around each delivery.
+   */
   #arrived({ to, life, messages, from, priority, sealed }: InFlightFrame): void {
     to.inFlight -= messages;
     if (to.receive === null || to.life !== life) return this.#onLost('closed', from, to.index);

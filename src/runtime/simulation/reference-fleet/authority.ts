@@ -1,6 +1,7 @@
 /**
- * The policy gate and the halt record of the simulated reference fleet. The policy denies risky work during one time window. This
- * class remembers each halt order and when it became durable, and reports any effect that starts despite a denial or a halt.
+ * The policy gate and the halt orders of the reference fleet, a sample application on which the simulation tests the runtime. The
+ * policy denies work that is marked `risky` during one time window (`FleetOptions.denied`). This class remembers each halt order
+ * and when it became durable, and reports any effect that starts despite a denial or a halt.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Gate, HaltRecord } from '../../../core/ports/index.ts';
@@ -50,14 +51,18 @@ export class FleetAuthority {
     this.halts = names.map(() => this.#register.port(() => simulation.now));
   }
 
-  /** Halts a host, or all hosts if `host` is -1, and resumes after `lasts`. */
+  /** Halts the host with the index `host`, or all hosts if it is -1, and resumes after `durationMs`. */
   halt(host: number, lasts: Millis): void {
     const scope = host < 0 ? ALL : `host/${this.#names[host]!}`;
     const ends = this.#appendOrder(scope, 'HALTED');
     this.#simulation.timeline.after(lasts, () => void this.#appendOrder(scope, 'RUNNING', ends));
   }
 
-  /** Checks an effect that is starting on a host. The last argument has the halt orders that the host has received, by scope. */
+  /**
+   * Checks an effect that is starting on a host. `received` has the halt orders that the host has received, by scope. A host that
+   * has not received an order may still act until its permission lease expires, at most `LEASE_MS` after the order became
+   * durable.
+   */
   checkEffect(host: number, what: string, input: PolicyInput, received: ReadonlyMap<string, HaltRecord>): void {
     if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);
     const { now } = this.#simulation;

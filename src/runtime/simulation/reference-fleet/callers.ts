@@ -1,7 +1,11 @@
 /**
- * The clients of the simulated reference fleet. They submit tasks and counter increments, resending until acknowledged. They
- * operate on registers one request at a time, without retries. They write each cell of the replicated board sequentially. The
- * replies are recorded, and the fleet's final state is checked against them.
+ * The clients of the reference fleet, a sample application on which the simulation tests the runtime. They make three kinds of
+ * request, record the replies, and finally check the fleet's state against them.
+ *
+ * - Tasks and counter increments are resent until they are acknowledged.
+ * - Registers are numbers with read, write and compare-and-set. Each client makes one request at a time, without retries.
+ * - Cells are the entries of a last-writer-wins map that all hosts replicate. Each cell has one `Writer`, which writes the values
+ * 1, 2, 3 and so on, each to a random host.
  */
 import { host as hostContracts } from '../../../core/contracts/index.ts';
 import { type Id, type IdSource, idSource, type Millis, HighChurnMap, type Random } from '../../../core/kernel/index.ts';
@@ -35,7 +39,7 @@ const REPLY_TIMEOUT_MS: Millis = 2500; // after this timeout, the operation's re
 const LINEARIZABILITY_STEPS_MAX = 400_000;
 
 interface Write {
-  /** The index of the newest acknowledged write when this one was made. */
+  /** The index in `Writer.writes` of the newest acknowledged write when this one was made, or -1. */
   readonly seen: number;
   answered: boolean;
 }
@@ -43,6 +47,7 @@ interface Write {
 interface Writer {
   readonly key: string;
   readonly writes: Write[];
+  /** The version of the last acknowledged write: a logical counter, and the host that made the write. */
   version: { readonly round: number; readonly by: number };
   seen: number;
 }
@@ -136,7 +141,8 @@ export class Callers {
   }
 
   /**
-   * A cell must contain the last acknowledged write, a later one, or an unacknowledged one, which may take effect at any time.
+   * Checks that a cell contains the last acknowledged write, a later one, or an unacknowledged one, which may take effect at any
+   * time. `found` is the cell's final value, which is the number of a write counted from 1, or 0 if it is unset.
    */
   #checkCell(key: string, writes: readonly Write[], found: number): void {
     const last = writes.findLastIndex(({ answered }) => answered) + 1;
@@ -146,6 +152,7 @@ export class Callers {
     this.#report('converged', `${key} holds write ${found}, but the acknowledged write ${last} was made after seeing ${seen}`);
   }
 
+  /** Schedules all requests. Tasks and increments fall at random times in `storm`, the period in which faults are injected. */
   #plan(): void {
     const { tasks, adds, storm, riskyShare } = this.#options;
     const { timeline } = this.#simulation;
@@ -218,6 +225,7 @@ export class Callers {
     });
   }
 
+  /** Performs a client's remaining register operations one after another, and records each for the linearizability check. */
   #operate(caller: number, left: number): void {
     if (left === 0) return;
     const random = this.#random.stream(`operation ${caller} ${left}`);
@@ -285,6 +293,10 @@ export class Callers {
   }
 }
 
+/**
+ * How a register behaves without concurrency. `step` returns the next value, or undefined if `answer` is impossible in this
+ * state. A reply has the value before the operation, and is null after a timeout.
+ */
 const REGISTER: SequentialModel<number, RegisterOperation, RegisterReply> = {
   initial: 0,
   identity: (state) => state,

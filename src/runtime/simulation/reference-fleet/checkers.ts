@@ -1,6 +1,11 @@
 /**
- * The reference fleet's online checkers. They observe two boundaries, between an actor and its host and between the host and its
- * ports, and report invariant violations as they happen. They treat the host as a black box.
+ * Invariant checkers for the reference fleet, a sample application on which the simulation tests the runtime. They observe two
+ * boundaries, between an actor and its host and between the host and its ports, and report violations as they happen. They treat
+ * the host as a black box.
+ *
+ * In that application, a worker pool (the actor `crew`) runs each task as an `APPLY` activity, under a lease with a fencing token
+ * (`fence`). Each host also sends the next host a stream of numbered entries (`Step` messages). The receiver counts the entries
+ * that it has processed in its table `taken`, by sender.
  */
 import { type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects, Halt, HaltRecord, Actor, ActorInput } from '../../../core/ports/index.ts';
@@ -35,7 +40,11 @@ export type ReportViolation = (checker: Checker, detail: string) => void;
 /** Called when an effect that is subject to the policy gate and halts takes place. */
 export type EffectObserver = (what: string, input: { readonly risky: boolean }) => void;
 
-/** Wraps one incarnation of an actor in checks of its timers, results and stream order. `now` is its host's clock. */
+/**
+ * Wraps one incarnation of an actor in three checks: a timer fires only if it is set and due, an activity's result belongs to the
+ * same attempt, and stream entries are processed in order. `now` is the host's clock. `onEffect` is told of each payment that the
+ * actor receives.
+ */
 export function watchActor(actor: Actor, now: () => Millis, risky: EffectObserver, report: ReportViolation): Actor {
   const armed = new HighChurnMap<string, Millis>();
   const taken = new Map<string, number>();
@@ -132,7 +141,8 @@ export function watchPorts(
     bus: {
       ...ports.bus,
       send: (envelope) => {
-        // A message from an earlier incarnation was read from disk, so it is durable. Id digits 12 to 19 are the incarnation.
+        // `dependsOn` is the commit that must be durable before the message leaves. Only messages of this incarnation, which is
+        // in digits 12 to 19 of the id, are checked. Older ones were read from disk, so they are durable.
         const early = envelope.dependsOn > store.durable;
         if (early && Number.parseInt(envelope.id.slice(12, 20), 16) === store.incarnation)
           report('durable-first', `${envelope.type} needs commit ${envelope.dependsOn}, ${store.durable} is on disk`);
@@ -145,6 +155,7 @@ export function watchPorts(
         if (request.name === APPLY) {
           const { task, fence } = request.payload as ApplyPayload;
           ledger?.began(task, fence);
+          // The task's lease must be on disk before its activity starts.
           const lease = store.record('crew', 'lease', task);
           const known = lease === null ? 0 : (JSON.parse(lease) as LeaseRecord).fence;
           if (known < fence) report('durable-first', `${task} began under fence ${fence}, on disk is ${known}`);

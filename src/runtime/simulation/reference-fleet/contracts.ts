@@ -34,6 +34,7 @@ export const Granted: Contract<Grant> = defineContract(
   Type.Object({ ...task, fence: Count, until: Count, desk: Count }),
 );
 
+/** A worker pool's result for the lease with the token `fence`. `crew` is the number of the pool's host. */
 export interface Finish {
   readonly task: string;
   readonly fence: number;
@@ -85,6 +86,7 @@ export const Heartbeat: Contract<HeartbeatData> = defineContract(
 /** Increments a counter. Only its idempotency key keeps a repeat from counting twice. */
 export const Add: Contract<{ readonly key: string }> = defineContract('spine.intent.add.v1', Type.Object({ key: Text }));
 
+/** A request to a register, which holds one number. `op` is the request's id, and `expected` is for compare-and-set (`cas`). */
 export interface RegisterOperation {
   readonly op: string;
   readonly register: string;
@@ -111,7 +113,10 @@ export const Answered: Contract<RegisterReply> = defineContract(
   EPHEMERAL,
 );
 
-/** A cell of the board. Its version is `round`, with the writing host `by` as the tie-breaker. */
+/**
+ * An entry of the board, a last-writer-wins map that all hosts replicate. Its version is `round`, and the number of the writing
+ * host, `by`, breaks ties.
+ */
 export interface Cell {
   readonly key: string;
   readonly round: number;
@@ -132,6 +137,7 @@ export const Cells: Contract<{ readonly cells: readonly Cell[] }> = defineContra
   EPHEMERAL,
 );
 
+/** A position in a stream of numbered entries, which each host sends to the next to test ordering. `from` is the sending host. */
 export interface Progress {
   readonly from: number;
   readonly number: number;

@@ -1,9 +1,13 @@
 /**
- * The counters actor of the simulated reference fleet, which exercises several guarantees: counters (tallies) that rely on
- * idempotency keys to count once, registers that clients read, write and compare-and-set, a count of payments per task, and a
- * stream of numbered entries that the next host must process once each and in order.
+ * The counters actor of the reference fleet, a sample application on which the simulation tests the runtime. Each of its durable
+ * tables exercises a guarantee:
  *
- * Durable tables: `tally`, `register`, `paid`, `sent` and `taken`. The stream's acknowledged position is kept only in memory.
+ * - `tally`: counters that rely on idempotency keys to count each `Add` once.
+ * - `register`: numbers that clients read, write and compare-and-set.
+ * - `paid`: the number of payments per task.
+ * - `sent` and `taken`: how many entries of a numbered stream this host has sent to the next host, and has processed from the
+ * previous one. Each entry (`Step`) must be processed once and in order, and `Stepped` acknowledges it. The acknowledged position
+ * is kept only in memory.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -24,7 +28,7 @@ import type { FleetShape } from './dispatcher.ts';
 
 const STREAM = 'stream';
 const STREAM_EVERY: Millis = 1500;
-const WINDOW = 8; // unacknowledged entries; several in flight let a loss cause reordering
+const WINDOW = 8; // the most unacknowledged entries; with several in flight, losing one makes the rest arrive out of order
 
 export interface CountersView {
   readonly tallies: ReadonlyMap<string, number>;

@@ -38,7 +38,9 @@ export interface FleetShape {
   readonly hosts: readonly string[];
   /** The number of this host. */
   readonly me: number;
+  /** The duration of a task's lease. */
   readonly lease: Millis;
+  /** The interval between a worker pool's heartbeats. */
   readonly beatEvery: Millis;
 }
 
@@ -114,6 +116,7 @@ export class Dispatcher implements Actor {
     });
   }
 
+  /** Returns the host of the next pool, round robin, that has a free agent and a recent heartbeat. */
   #pickWorkerPool(now: Millis): number | null {
     const { hosts, beatEvery } = this.#shape;
     for (let step = 0; step < hosts.length; step++) {
