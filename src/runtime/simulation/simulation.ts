@@ -17,7 +17,7 @@ export interface SimulationOptions {
   readonly seed: string;
   /** Overrides the fault rates drawn from the seed. */
   readonly faults?: Partial<Faults>;
-  /** Crashes the host at exactly this step (counted from 1) and nowhere else. */
+  /** Crashes the host at exactly this step (counted from 1) and nowhere else. A step is a point at which a host can crash. */
   readonly crashAtStep?: number;
   /** Crashes the host at every step that this selects, and nowhere else. */
   readonly crashWhen?: (step: string) => boolean;
@@ -132,6 +132,7 @@ export class Simulation {
     return toHex32(this.#high) + toHex32(this.#low);
   }
 
+  /** Ends the storm: no more faults are injected. */
   calm(): void {
     this.#calm = true;
   }
@@ -142,8 +143,9 @@ export class Simulation {
   }
 
   /**
-   * Adds an event to the run's hash and trace: its name, its subject, up to two numbers (negative means absent), the host, and a
-   * digest of the data written or sent.
+   * Adds an event to the run's hash and trace. `first` and `second` are numbers that describe the event, such as a commit's
+   * sequence number, and are negative if absent. `host` is the number from `join`, and `digest` a hash of the data written or
+   * sent.
    */
   record(event: string, subject = '', first = -1, second = -1, host = -1, digest = 0): void {
     this.#events += 1;
@@ -207,7 +209,8 @@ function toHex32(word: number): string {
 }
 
 /**
- * Returns a 32-bit hash of a text. It takes two characters per step, since all host writes pass through it. `before` chains it.
+ * Returns a 32-bit hash of a text. To hash several texts in a chain, pass the previous result as `before`. It reads two
+ * characters per iteration for speed, since all host writes pass through it.
  */
 export function hashText(text: string, before = 0x811c9dc5): number {
   const { length } = text;
@@ -220,7 +223,10 @@ export function hashText(text: string, before = 0x811c9dc5): number {
   return digest;
 }
 
-/** One of two MurmurHash3-style lanes: strong enough to tell runs apart, and cheap enough for every event. */
+/**
+ * Mixes a word into the low half of the run's 64-bit hash, as `mixHigh` does for the high half. Both follow MurmurHash3, which is
+ * strong enough to tell runs apart and cheap enough for every event.
+ */
 function mixLow(lane: number, word: number): number {
   const mixed = Math.imul(word, 0xcc9e2d51);
   const next = lane ^ Math.imul((mixed << 15) | (mixed >>> 17), 0x1b873593);

@@ -1,10 +1,10 @@
 /**
  * An in-memory store and ledger for one simulated host, in virtual time. A commit becomes durable after a delay, and is then
- * acknowledged. Like a real disk, a crash keeps every acknowledged commit and some prefix of the others.
+ * acknowledged. As on a real disk, a crash keeps every acknowledged commit and some prefix of the others.
  *
- * A crash may also tear the next commit, which then fails its checksum and counts as unwritten. Or it may flip a bit of durable
- * data, and the store then refuses to open until it is restored. The ledger is the same Merkle log as in a real store, with
- * hashes computed lazily.
+ * A crash may also tear the next commit: only part of it is written, so it fails its checksum and counts as unwritten. Or the
+ * crash may flip a bit of durable data, and the store then refuses to open until it is restored. The ledger is the same Merkle
+ * log as in a real store, with hashes computed lazily.
  */
 import { assert, concat, type Millis, HighChurnMap, type Random, sha256, utf8 } from '../../core/kernel/index.ts';
 import { compareKeys, isInRange } from '../../core/ports/cold-records.ts';
@@ -57,6 +57,7 @@ export class Records<T> {
 /** The simulated disk, which outlives the processes that open it. Only one store at a time may have it open. */
 export class SimDisk {
   records: Records<StoredWrite> = new Records();
+  /** The committed ledger entries, without their hashes. */
   sealed: CommittedEntry[] = [];
   /** Indexes of ledger entries whose body was erased. */
   erased: Set<number> = new Set();
@@ -68,7 +69,10 @@ export class SimDisk {
   flipped: { readonly sound: StoredWrite; readonly spoilt: StoredWrite } | null = null;
   /** Counts of the damage detected on opening. */
   found: { torn: number; flipped: number } = { torn: 0, flipped: 0 };
-  /** All commits, so that a crash worse than the store survives can drop the latest. Null if no such crash is simulated. */
+  /**
+   * All commits, kept so that a crash more severe than the store's `survives` level can lose the latest ones. Null if no such
+   * crash is simulated.
+   */
   log: { readonly commit: Commit; readonly incarnation: number }[] | null;
 
   constructor(keepsLog = true) {
@@ -129,7 +133,7 @@ export class SimDisk {
     }
     if (this.flipped === null) return true;
     const { sound, spoilt } = this.flipped;
-    // The damaged record has been overwritten since.
+    // The damage no longer matters if the record has been overwritten since.
     if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound]))
       this.flipped = null;
     if (this.flipped === null) return true;
@@ -271,7 +275,10 @@ export class SimStore implements Store, Ledger {
     });
   }
 
-  /** Answers after a delay with the oldest state that the port allows, so that callers are tested against stale reads. */
+  /**
+   * Answers after a delay, but with the records as they were at the call. That is the oldest state that the port allows, so
+   * callers are tested against stale reads.
+   */
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     const generation = this.#generation;
     const error = this.#open ? this.#failure : new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
@@ -339,6 +346,7 @@ export class SimStore implements Store, Ledger {
       .toSorted((a, b) => compareStrings(a.room, b.room) || compareStrings(a.table, b.table) || compareStrings(a.key, b.key));
   }
 
+  /** Completes the oldest pending commit, which either becomes durable or gets an injected failure. */
   #settle(): void {
     const { commit, incarnation, done } = this.#pending.shift()!;
     if (this.#failure === null && this.#random.chance(this.#commitFailed()))
@@ -355,7 +363,7 @@ export class SimStore implements Store, Ledger {
     this.#disk.restore();
   }
 
-  /** Drops the pending commits, after applying a random prefix of them and possibly tearing the next one. */
+  /** Drops the pending commits, after applying a random prefix of them. With the probability `torn`, the next one is torn. */
   #dropPending(torn = 0): void {
     const reached = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
     for (const { commit, incarnation } of this.#pending.slice(0, reached)) this.#disk.apply(commit, incarnation);
@@ -367,6 +375,7 @@ export class SimStore implements Store, Ledger {
     this.#failure = null;
   }
 
+  /** Computes the Merkle hashes of the ledger entries that were committed since the last call. */
   #hash(): void {
     for (let index = this.#hashed.length; index < this.#disk.sealed.length; index++) {
       const { body: text, commit, incarnation, kind, id, causation, time } = this.#disk.sealed[index]!;

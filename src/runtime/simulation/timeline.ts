@@ -31,6 +31,7 @@ export class Timeline {
   readonly #tails = new Int32Array(RING);
   /** One bit for each non-empty bucket. */
   readonly #full = new Int32Array(RING / 32);
+  /** For each slot, the next slot in its bucket or in the free list, or -1 at the end. */
   #next = new Int32Array(INITIAL_SLOTS);
   /** Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the slot's next event. */
   #generations = new Int32Array(INITIAL_SLOTS);
@@ -135,6 +136,7 @@ export class Timeline {
     return slot;
   }
 
+  /** Appends the list of slots from `head` to `tail` to the ring's bucket for `time`. */
   #link(time: Millis, head: number, tail: number): void {
     const bucket = time & MASK;
     if (this.#heads[bucket]! < 0) {
@@ -146,7 +148,10 @@ export class Timeline {
     this.#tails[bucket] = tail;
   }
 
-  /** Returns the time of the next event, or -1. */
+  /**
+   * Returns the time of the next event, or -1. It scans the bitmap 32 buckets at a time, starting at the current time.
+   * `word & -word` isolates the lowest set bit.
+   */
   #nextTime(): Millis {
     const start = this.#now & MASK;
     const first = start >> 5;

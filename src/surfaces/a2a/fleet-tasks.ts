@@ -30,6 +30,7 @@ const STATES: Readonly<Record<MessageState['state'], string>> = {
 };
 const JSON_TYPE = 'application/json';
 
+/** Describes each contract of the fleet as a skill for the agent card, the document in which an A2A server advertises itself. */
 export function fleetSkills({ contracts }: MessageClient): AgentSkill[] {
   return Array.from(contracts, ([id, { type, schema, resultSchema }]) => ({
     id,
@@ -53,6 +54,8 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     if (error.code === 'not-found') throw new sdk.TaskNotFoundError(error.message);
     throw new (/^(?:invalid-|payload-too-large)/.test(error.code) ? sdk.RequestMalformedError : sdk.A2AError)(error.message);
   };
+  // A task id is the fleet's message id (32 hexadecimal digits), optionally followed by a dot and the A2A context id in
+  // base64url.
   const messageIdFromTask = (task: string): string => {
     if (/^[0-9a-f]{32}(?:\.[\w-]+)?$/.test(task)) return task.slice(0, 32);
     throw new sdk.TaskNotFoundError('the fleet has no task with this id');
@@ -66,11 +69,13 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     if (message.taskId)
       throw new sdk.UnsupportedOperationError('a client cannot change or approve a task: cancel it, or send a new one');
     const [type, data] = parseContent(message, message.metadata?.['skill'] ?? metadata?.['skill']);
+    // `token` makes the send idempotent, so a client that repeats its `messageId` gets the same task.
     const options = { token: sha256Hex(`a2a ${JSON.stringify(message.messageId)}`), trace: (user as Caller).headers };
     const id = await client.send(type, data, options).catch(translate);
     return message.contextId ? `${id}.${Buffer.from(message.contextId).toString('base64url')}` : id;
   }
 
+  // Returns the contract type that `skill` names, and the message's data. `skill` may be omitted if there is only one contract.
   function parseContent({ parts }: Message, skill: unknown): readonly [type: string, data: unknown] {
     const all = [...client.contracts];
     const named = skill === undefined ? all : all.filter(([id, { type }]) => skill === id || skill === type);
@@ -136,7 +141,7 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       try {
         for await (last of client.watch(last.id, requestSignal(context), waitMs)) if (last.state === 'held') break;
       } catch (error) {
-        // After any other error the message is still stored, so return the task: the client needs its id.
+        // After any error but `not-found`, the message is still stored, so return the task: the client needs its id.
         if (error instanceof SkeinError && error.code === 'not-found') translate(error);
       }
       return toTask(id, last);

@@ -1,11 +1,13 @@
 /**
- * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. Every status is stored before it is
- * sent to the client. After a restart or a crash, queued tasks keep their order, and the active one continues with its run.
+ * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. `Calls` starts such `skein` commands,
+ * and a `Call` is one of them, whose `document` is its JSON output. Every status is stored before it is sent to the client. After
+ * a restart or a crash, queued tasks keep their order, and the active one continues with its run.
  *
  *   submitted ──▶ working (began) ──▶ working (run 12) ──▶ completed | failed | canceled
  *
- * Recovery depends on the stored status. A submitted task is queued again. With `began`, the server looks for the run for as long
- * as the child process is alive. With a run number, it waits for that run or resumes it.
+ * Recovery depends on the task's stored metadata. If it has a `run` number, the server waits for that run or resumes it. If it
+ * has only `began`, a child process was started, and the server searches for that child's run while the child is alive. Any other
+ * unfinished task is queued again.
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -104,8 +106,8 @@ export class RunExecutor implements AgentExecutor {
     if (known?.status !== undefined) {
       const statusText = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
       await publisher.status(known.status.state, statusText);
-      // Wait for the task to end. When this returns, the SDK considers it finished, disconnects its listeners, and would cancel
-      // it without calling `cancelTask`.
+      // Wait for the task to end. Once `execute` returns, the SDK considers the task finished: it disconnects the task's
+      // listeners, and would mark it as cancelled without calling `cancelTask`.
       return this.#tasks.get(taskId)?.done;
     }
     const timestamp = new Date().toISOString();
@@ -152,6 +154,7 @@ export class RunExecutor implements AgentExecutor {
     this.#isEnding = true;
   }
 
+  /** Queues a task behind the others, and resolves when it has ended. Cancelling a queued task ends it at once. */
   async #enqueue(id: string, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const cancel = new AbortController();
     const { signal } = cancel;
@@ -168,6 +171,10 @@ export class RunExecutor implements AgentExecutor {
     }
   }
 
+  /**
+   * Starts or continues the task's run with `begin`, and waits for it. Then publishes the patch, the summary and the final
+   * status.
+   */
   async #runTask(signal: AbortSignal, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const call = await begin(signal);
@@ -201,8 +208,8 @@ export class RunExecutor implements AgentExecutor {
   async #start(id: string, taskText: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     const at = new Date().toISOString();
-    // The child gets its task only after its identity is stored. A crash before that leaves no run, and after it `#findStartedRun` can
-    // find the run.
+    // The child reads its task from stdin, and gets it only after the child's identity is stored. So a server crash before that
+    // point leaves no run, and after it `#findStartedRun` can find the run.
     const piped = async (by: ProcessIdentity | null): Promise<string> => {
       await publisher.working('', { began: { at, by } });
       return encodeTasks([taskText], [runTaskId(id)]);
@@ -234,7 +241,8 @@ export class RunExecutor implements AgentExecutor {
   /** Continues an existing run: waits while it is live, then reads its result or resumes it. */
   async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
-    const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // a run stores its other limits itself
+    // Passed again on a resume; a run stores its other limits itself.
+    const day = flags.filter((flag) => flag.startsWith('--max-cost-day='));
     await publisher.working(`resuming run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#runCommand(['status', run])) as { state?: string; summary?: RunSummary };
@@ -270,6 +278,7 @@ function stop(by: ProcessIdentity | null): void {
   }
 }
 
+/** The reasons for a stopped run after which it is resumed, instead of being reported as the task's result. */
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
 
 /** The id of the single task in the run for this A2A task. */

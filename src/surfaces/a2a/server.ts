@@ -1,6 +1,6 @@
 /**
- * The Agent2Agent (A2A) server: the agent card, bearer authentication and the JSON-RPC endpoint. Its tasks become runs, or
- * messages of a fleet.
+ * The Agent2Agent (A2A) server: the agent card (the document that describes the server to clients), bearer authentication and the
+ * JSON-RPC endpoint. Its tasks become runs, or messages of a fleet.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -73,7 +73,8 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'choose another port with --listen' } };
   }
   const url = `http://${formatAuthority(host, (server.address() as AddressInfo).port)}/`;
-  // The SDK's handler sends the card's in-memory form, which strict clients reject.
+  // Serves the agent card, without authentication. It is serialized here, because the SDK's own handler sends the card's
+  // in-memory form, which strict clients reject.
   app.get('/.well-known/agent-card.json', (http) => {
     const advertised = publicUrl ?? (isUnspecified(url) ? reachedAt(http.env.incoming) : url);
     const supportedInterfaces = [{ ...card.supportedInterfaces[0]!, url: advertised }];
@@ -111,6 +112,7 @@ export function reachedAt({ headers, socket }: IncomingMessage): string {
     : `${new URL(named).origin}/`;
 }
 
+/** Creates the backend that executes tasks as runs, and stores them so that they survive a restart. */
 async function openRuns(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
   const kept = await openSurfaceRecords(repository, 'a2a');
   if (!kept.ok) return kept;

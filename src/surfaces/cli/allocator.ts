@@ -13,7 +13,8 @@ export function restartWithSmallAllocator(): void {
   const { env, execPath, execArgv, argv } = process;
   if (env['GLIBC_TUNABLES'] === TUNABLES) return void delete env['GLIBC_TUNABLES']; // git and the agents must not inherit it
   if (process.platform !== 'linux' || Object.keys(env).some((name) => /^(?:GLIBC_TUNABLES|MALLOC_)/.test(name))) return;
-  // A restart closes every descriptor but the standard streams, such as a process manager's channel or a file given as <(...).
+  // A restart closes every file descriptor but the standard streams. So do not restart if another is in use, such as a process
+  // manager's IPC channel or a file passed as `<(...)`.
   if (process.connected || [...argv, ...Object.values(env)].some((text) => /\/(?:dev|proc\/self)\/fd\//.test(text!))) return;
   if (process.permission !== undefined) return;
   const isSized = /--max[-_]semi[-_]space[-_]size/.test([env['NODE_OPTIONS'], ...execArgv].join(' '));

@@ -1,7 +1,11 @@
 /**
  * The reference fleet: a small distributed workload that tests the real host under simulated faults. This file starts its hosts
- * and clients in virtual time, injects the incidents drawn from the seed, and checks the final state. Each host runs four actors:
- * a dispatcher (`desk`), a worker pool (`crew`), a replicated map (`board`) and `counters`.
+ * and clients in virtual time, injects the incidents drawn from the seed (partitions, stalled links, crashes, halts and clock
+ * changes), and checks the final state. Faults occur only in the first phase, the *storm*. A *checker* watches one invariant and
+ * reports its violations.
+ *
+ * Each host runs four actors: a dispatcher (`desk`), a worker pool (`crew`), a replicated map (`board`) and `counters`. A
+ * finished task causes a payment message, which must be counted once.
  *
  *   clients ─▶ dispatchers ─lease─▶ worker pools ─activity─▶ an external resource guarded by fencing tokens
  *   boards ◀─gossip─▶ boards          counters ─ordered stream─▶ counters of the next host
@@ -51,8 +55,11 @@ export interface FleetBugInjection {
 /** The external resource's fencing check. It rejects a token older than the newest that it has seen for the task. */
 export type FenceCheck = (task: string, fence: number) => boolean;
 
-/** Longer than leases, retries and the slowest recovery of a lost stream entry. */
+/**
+ * The time that work gets to finish after the faults stop. It exceeds leases, retries and the recovery of a lost stream entry.
+ */
 const QUIET: Millis = 120_000;
+/** How long the simulation continues after all work has finished, to catch late effects. */
 const AFTERGLOW: Millis = 3000;
 const SETTLE_CHECK_MS: Millis = 500;
 const OPERATOR_EVERY: Millis = 3000;
@@ -170,6 +177,7 @@ export class FleetWorld implements Scenario {
     timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
 
+  /** Called when the faults stop. Repairs the network, restarts crashed hosts, and signs checkpoints that `end` verifies. */
   calm(): void {
     this.#network.heal();
     for (const halt of this.#authority.halts) halt.heal();
@@ -181,6 +189,10 @@ export class FleetWorld implements Scenario {
     return this.#settled;
   }
 
+  /**
+   * Checks the final state: acknowledged tasks are stored and finished, increments and payments were applied once, streams are
+   * complete, the boards agree, and the ledgers verify.
+   */
   end(): void {
     const { submitted, acknowledged, added } = this.callers;
     for (const task of submitted) {
@@ -250,7 +262,7 @@ export class FleetWorld implements Scenario {
       );
       return injection.around?.(inner, me) ?? inner;
     };
-    // A host recreates all its actors on each load, in this order.
+    // A host recreates all its actors on each load, in this order, so the first factory creates all four.
     return [
       () => {
         this.#actors[me] = make();
@@ -262,6 +274,7 @@ export class FleetWorld implements Scenario {
     ];
   }
 
+  /** The activity that performs a task. It changes the external resource between two points at which its host may crash. */
   *#work(
     { task, cell, fence }: ApplyPayload,
     { random }: SimActivityContext,
@@ -273,6 +286,7 @@ export class FleetWorld implements Scenario {
     return { status: 'done', value: { fence } };
   }
 
+  /** Changes the external resource if it admits the fencing token, and reports a stale token that was admitted. */
   #change(task: string, cell: number, fence: number): boolean {
     this.simulation.record('change', task, cell, fence);
     if (!this.#admits(task, fence)) return false;
@@ -323,6 +337,7 @@ export class FleetWorld implements Scenario {
     this.simulation.timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
   }
 
+  /** Polls until all work has finished: every client request, task, payment and stream is done, and the boards agree. */
   #checkSettled(): void {
     const { entries } = this.#options;
     const count = this.#actors.length;
@@ -349,6 +364,7 @@ export class FleetWorld implements Scenario {
   #injectIncident(incident: Incident, index: number): void {
     const { faults } = this.simulation;
     this.simulation.record('incident', incident.kind, index);
+    // An incident that is due after the storm has ended is skipped.
     if (faults !== this.simulation.stormFaults) return;
     switch (incident.kind) {
       case 'partition':
@@ -364,7 +380,7 @@ export class FleetWorld implements Scenario {
     }
   }
 
-  /** Partitions some hosts from the others. If `oneWay` is set, only their outgoing messages are lost. */
+  /** Partitions the hosts in `side` from the others for `lasts` ms. If `oneWay` is set, only their outgoing messages are lost. */
   #partition(side: readonly number[], oneWay: boolean, lasts: Millis): void {
     const inside = new Set(side);
     const links: (readonly [string, string])[] = [];
@@ -384,7 +400,7 @@ export class FleetWorld implements Scenario {
     });
   }
 
-  /** Clogs the links one after another and releases them in a different order. */
+  /** Stalls the links one after another and releases them in a different order. */
   #clogLinks(links: readonly (readonly [number, number])[], lasts: Millis, random: Random): void {
     for (const [from, to] of links) {
       const [begins, ends] = [random.below(lasts), lasts + random.below(lasts)];

@@ -37,6 +37,7 @@ export class LedgerWatch {
     this.#keys = crypto.keyPair(crypto.hash(utf8(`simulated ledger of ${host}`)));
   }
 
+  /** Records that an activity started, so that the ledger must have an entry for it. */
   began(key: string, fence: number): void {
     this.#began.add(`${key} ${fence}`);
   }
@@ -63,6 +64,10 @@ export class LedgerWatch {
     return this.#checkEntries(entries, signed) ?? checkProofs(entries, signed);
   }
 
+  /**
+   * Rebuilds the Merkle tree entry by entry, comparing its root with each checkpoint when it reaches that size. Also checks that
+   * every started activity has an `activity.intent` entry.
+   */
   #checkEntries(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
     const missing = new Set(this.#began);
     const range = new MerkleRange(sha256);

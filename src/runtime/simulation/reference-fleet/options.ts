@@ -1,8 +1,11 @@
 /**
- * Draws the parameters of one run of the reference fleet from a seed: its size, its workload and its faults. Fault rates are
- * drawn too, and each class of fault is often absent, because a fixed mild rate finds some bugs ten times more slowly. Incidents
- * (a partition, a crash, a clock step) are drawn up front as a list, so that one can be left out without changing the others. No
- * fault breaks the guarantees of the ports: clocks stay within the accepted skew, and every partition ends.
+ * Draws from a seed the parameters of one run of the reference fleet, a sample application on which the simulation tests the
+ * runtime: its size, its workload and its faults.
+ *
+ * Fault rates are drawn too, and each class of fault is often absent, because a fixed mild rate finds some bugs ten times more
+ * slowly. Incidents (a partition, a crash, a clock step) are drawn up front as a list, so that one can be left out without
+ * changing the others. No fault breaks the guarantees of the ports: clocks stay within the accepted skew, and every partition
+ * ends.
  */
 import { type Millis, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { type Faults, NO_FAULTS } from '../faults.ts';
@@ -11,6 +14,10 @@ import { type Faults, NO_FAULTS } from '../faults.ts';
 export const FAULT_CLASSES = ['crash', 'disk', 'network', 'partition', 'clog', 'clock', 'halt', 'activity', 'delay'] as const;
 export type FaultClass = (typeof FAULT_CLASSES)[number];
 
+/**
+ * A fault at the virtual time `at`, which is -1 if the incident is left out. `lasts` is its duration. `power` makes a crash a
+ * power failure instead of a killed process, and `by` is how far a clock is moved.
+ */
 export type Incident = { readonly at: Millis } & (
   | { readonly kind: 'partition'; readonly hosts: readonly number[]; readonly oneWay: boolean; readonly lasts: Millis }
   /** Links stall one after another and recover in a different order. */
@@ -43,15 +50,21 @@ export interface FleetOptions {
   readonly only: readonly number[] | null;
   readonly codec: boolean;
   readonly tasks: number;
+  /** The number of counter increments. */
   readonly adds: number;
-  /** Register operations per client. `writes` is the number of writes per cell of the board. */
+  /** The number of operations per client on registers, which are numbers with read, write and compare-and-set. */
   readonly operations: number;
+  /** The number of writes to each cell of the board, a map that all hosts replicate. */
   readonly writes: number;
+  /** The length of the ordered stream that each host sends to the next. */
   readonly entries: number;
+  /** The duration of a task's lease. */
   readonly lease: Millis;
+  /** The interval between heartbeats. */
   readonly beatEvery: Millis;
   /** The longest time that a task takes, which sometimes exceeds its lease. */
   readonly workMax: Millis;
+  /** The fraction of tasks that are marked risky, which the policy may deny. */
   readonly riskyShare: number;
   /** The start and end of the window in which the policy denies risky work. */
   readonly denied: readonly [Millis, Millis];
@@ -63,7 +76,8 @@ export interface FleetOptions {
 export const HOSTS_MAX = 32;
 export const AGENTS_MAX = 100_000; // with more agents, a heartbeat would exceed the time limit of one input
 const STORM: Millis = 36_000; // with the settling time, a run lasts 40 s of virtual time on average
-const CLOCK_OFF_MAX: Millis = 450; // even doubled on both clocks, this stays below the accepted skew of 2 s
+// The largest initial clock error; even doubled on both clocks, it stays below the accepted skew of 2 s.
+const CLOCK_OFF_MAX: Millis = 450;
 
 export function drawFleet(request: FleetRequest): FleetOptions {
   const random = seededRandom(request.seed).stream('fleet');

@@ -1,9 +1,10 @@
 /**
- * The worker pool actor (`crew`) of the simulated reference fleet. It represents one host's agents as rows of an array. It runs
- * the tasks that dispatchers lease to it, under each lease's fencing token and deadline, and resends each result until it is
- * acknowledged. It sends one heartbeat for all its agents.
+ * The worker pool actor (`crew`) of the reference fleet, a sample application on which the simulation tests the runtime. It
+ * represents one host's agents by their indexes in arrays. A dispatcher leases it a task with a `Grant`. The pool runs the task
+ * as an activity, under the lease's fencing token (`fence`) and deadline (`until`), and resends the result to the dispatcher's
+ * host (`desk`) until it is acknowledged. It sends one heartbeat for all its agents.
  *
- * Durable table: `lease`. The agents' rows are rebuilt from it after a restart.
+ * Durable table: `lease`. Which agents are busy is rebuilt from it after a restart.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -12,7 +13,7 @@ import { type Finish, Finished, Granted, type Grant, type ResultAck, ResultAckno
 import type { FleetShape } from './dispatcher.ts';
 
 export interface LeaseRecord extends Grant {
-  /** The row of the agent that runs the task. */
+  /** The index of the agent that runs the task. */
   readonly agent: number;
   readonly stage: 'doing' | Finish['status'];
 }
@@ -37,7 +38,7 @@ export class WorkerPool implements Actor {
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [Granted, ResultAcknowledged];
   readonly #shape: FleetShape;
-  /** Per agent: the number of heartbeats, and 1 while it has a task. */
+  /** Per agent: `#beats` counts its heartbeats, and `#busy` is 1 while it has a task. */
   readonly #beats: Uint32Array;
   readonly #busy: Uint8Array;
   readonly #leases = new Map<string, LeaseRecord>();

@@ -8,6 +8,7 @@ import type { Finding } from '../../../operations/repo/index.ts';
 export type DatabaseSettings = {
   readonly commit: string;
   readonly fsync: string;
+  /** The setting `synchronous_standby_names`. */
   readonly names: string;
   /** The `sync_state` of each connected standby. The state is null if the database user lacks `pg_monitor`. */
   readonly standbys: readonly (string | null)[];
@@ -53,6 +54,7 @@ function standbyFinding({ commit, names, standbys }: DatabaseSettings): Finding 
     );
   if (commit === 'off' || commit === 'local')
     return finding('less', `synchronous_commit is ${commit}, so commits do not wait for a standby`, TURN_ON);
+  // The number of standbys that a commit waits for: N in `N (...)`, `FIRST N (...)` or `ANY N (...)`, and otherwise 1.
   const required = Number(/^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names)?.[1] ?? 1);
   const candidates = standbys.filter((state) => state !== 'async');
   if (candidates.length < required)

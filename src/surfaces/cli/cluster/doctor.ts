@@ -47,9 +47,9 @@ async function examineStore({ store, security = {} }: CheckClusterOptions): Prom
 }
 
 /**
- * Warns about a PEM file that expires soon. A chain expires with its first certificate to expire, and a CA bundle with its last.
- * Issuers renew short-lived certificates at half or two thirds of their lifetime, so only the last quarter, and at most 14 days,
- * is worth a warning.
+ * Warns about a PEM file that expires soon. `endsWith` says which of its certificates counts: a chain is unusable once the first
+ * one expires, and a CA bundle once the last one does. Issuers renew short-lived certificates at half or two thirds of their
+ * lifetime, so the warning comes only in the last quarter, and at most 14 days ahead.
  */
 function expiryWarning(path: string | undefined, endsWith: 'first' | 'last', now: number): Finding[] {
   if (path === undefined) return [];

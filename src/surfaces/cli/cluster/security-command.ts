@@ -1,4 +1,7 @@
-/** `skein cluster`: members, join tokens, revocation and key rotation. */
+/**
+ * `skein cluster`: lists members, creates join tokens, revokes nodes and rotates encryption keys. A *locked* fleet admits a new
+ * node only with a join token. Data is encrypted with a data key, which is itself encrypted with the master key.
+ */
 import { rotateKeys } from '../../../features/fleet/cluster/security/keyring.ts';
 import { createToken, listMembers, revokeNode, unlockFleet } from '../../../features/fleet/cluster/security/members.ts';
 import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
@@ -11,6 +14,7 @@ import { operateOnHistory, clusterAddress } from '../deployment.ts';
 
 const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
 
+/** The result of an action: its JSON fields, and its text for a terminal. */
 type Report = readonly [document: object, lines: readonly string[]];
 
 export async function clusterCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
@@ -82,6 +86,7 @@ async function unlock({ database, fleet }: ClusterLink): Promise<Report> {
   return [{ locked: false }, [`The fleet ${fleet.name} is open: a new node needs no join token.`]];
 }
 
+/** Creates a new data key or, if `to` is given, changes the master key from `source` to `to`. */
 async function rotate({ database, fleet }: ClusterLink, source: string | undefined, to: string | undefined): Promise<Report> {
   const dataKey = await rotateKeys(database, fleet.name, source, to);
   const line =

@@ -1,7 +1,7 @@
 /**
  * `skein contracts`: lists and shows message contracts, and checks whether a change is compatible. It reads only the built-in
  * catalogue and files, so it needs no repository. `check` exits with 1 if the change needs a new version, or if that cannot be
- * decided.
+ * decided. A contract's `terms` are its settings apart from the schema, such as durability and time to live.
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -145,7 +145,8 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
   const document = read as { schema?: unknown; jsonSchema?: unknown; asyncapi?: unknown } | null;
   if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined)
     return { ok: true, value: { name: word, schema: document.jsonSchema, terms: document as Partial<ContractTerms> } };
-  // Other Skein documents and AsyncAPI files would be schemas that allow everything, so any two would seem compatible.
+  // Reject other Skein documents and AsyncAPI files. Read as JSON Schemas they would allow everything, so any two would seem
+  // compatible.
   if (document === null || document.schema !== undefined || document.asyncapi !== undefined)
     return missing(`${word} is neither a contract nor a JSON Schema`);
   return { ok: true, value: { name: word, schema: read } };
@@ -176,6 +177,10 @@ function showText(document: Description & { readonly jsonSchema: unknown }, styl
 
 type Checked = Evolution & { readonly before: string; readonly after: string };
 
+/**
+ * Renders a comparison. `bump` is the version change that it needs. `live` is the compatibility between running hosts, and
+ * `strict` the compatibility under strict validation.
+ */
 function checkText({ before, after, live, strict, bump, terms }: Checked, style: Style): string[] {
   const needs = {
     none: 'nothing changed',

@@ -1,4 +1,7 @@
-/** The parts of `skein dlq` that cover many dead letters: filters, groups, and `--all`. */
+/**
+ * The parts of `skein dlq` that cover many dead letters: filters, groups of letters with the same cause, and `--all`. A
+ * `LetterStore` has the dead letters of one run or host. To *settle* a dead letter is to retry or drop it.
+ */
 import {
   allStores,
   type LetterStore,
@@ -64,13 +67,15 @@ export async function settleAll(
       document: { schema: 'skein.dead-letter-plan.v1', ...plan, unreadable },
       text: () => lines.map((line) => clean(line)),
     };
-  // An unfiltered `retry --all` was released without a confirmation prompt, so it must not get one.
+  // Ask for confirmation, except for an unfiltered `retry --all`: earlier releases ran that without a prompt, and scripts rely on
+  // it.
   if (plan.letters.length > 0 && (isFiltered || action === 'drop')) {
     const refusal = await confirmPlan(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
     if (refusal !== null) throw new ProblemError(refusal);
   }
   const result = await settleLetters({ stores, unreadable }, plan.letters, action);
   const retried = new Set(action === 'retry' ? result.settled.map(({ key }) => key) : []);
+  // Warnings for the retried letters whose work is repeated.
   const repeating = plan.effects.flatMap(({ repeats, keys, summary }) =>
     keys.filter((key) => repeats && retried.has(key)).map((key) => `${key}: ${summary}`),
   );
@@ -93,7 +98,10 @@ export async function settleAll(
   };
 }
 
-/** Completes the sentence "it will be retried when ..." for a host or run that is not running. */
+/**
+ * Completes the sentence "it will be retried when ..." for an owner that is not running. Here and below, `run` is a run's number,
+ * or `host/...` for any other host.
+ */
 export function describeNextStart(run: string): string {
   return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
 }
@@ -125,6 +133,7 @@ function countLines({ settled, gone }: SettledLetters): string[] {
   return gone.length === 0 ? counts : [...counts, `${gone.length} had been resumed by a caller, retried or dropped meanwhile`];
 }
 
+/** Renames `host` to `run`, which is the field's name in the JSON output. */
 function withRun({ host, ...rest }: { readonly host: string }): object {
   return { run: host, ...rest };
 }

@@ -1,6 +1,9 @@
 /**
  * `skein dlq`: lists, shows, retries and drops dead letters, the messages that a run or another host could not process. A retry
  * passes the same policy checks as the first delivery.
+ *
+ * A `LetterStore` has the dead letters of one owner, and its `settle` retries or drops one. In this file, `run` names the owner:
+ * a run's number, or `host/...` for any other host.
  */
 import { findLetter, type LetterStores, planRetry } from '../../../operations/dead-letters.ts';
 import type { host } from '../../../core/contracts/index.ts';
@@ -25,7 +28,8 @@ const BYTES_SHOWN_MAX = 4000;
 export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [action = 'list', keySuffix] = flags.words;
   const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
-  // The first step to repeat. An empty string repeats all steps, and undefined continues at the failed one.
+  // The first step of the handler that a retry repeats. An empty string repeats all steps, and undefined continues at the failed
+  // one.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
   if (!ACTIONS.includes(action))
     throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
@@ -111,7 +115,7 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
 
 /**
  * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept. A fixed length would be
- * ambiguous, because every incarnation of every host numbers from 1.
+ * ambiguous, because ids end in a counter that starts at 1 in every incarnation of every host.
  */
 function shortKey({ key, kind }: host.DeadLetter, all: readonly host.DeadLetter[]): string {
   let length = 12;

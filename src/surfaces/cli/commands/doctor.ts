@@ -19,7 +19,10 @@ import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../s
 import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const LINES_MAX = 6; // per finding; the JSON document has the full text
-/** Programs match on `about`, so its values stay as released and only the terminal shows a better label. */
+/**
+ * Terminal labels for a finding's `about` field, which names what was checked. The JSON output keeps the original values, because
+ * programs match on them.
+ */
 const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
 const NO_REPOSITORY: Finding = {
   about: 'repository',
@@ -28,6 +31,7 @@ const NO_REPOSITORY: Finding = {
   next: 'skein init --fleet, or change into a repository',
 };
 
+/** Examines a cluster if one is configured. Otherwise examines the state directory and, if there is one, its git repository. */
 export async function doctorCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = resolveHome(flags, surface);
@@ -78,7 +82,10 @@ function nodeVersion({ versions }: Surface): Finding {
   return { about: 'node', state: 'fit', what: versions.node, next: '' };
 }
 
-/** Stores that cannot be read are reported by `examineHome`. */
+/**
+ * Reports the hosts that need attention, and how many are running. Unreadable stores are left out, because `examineHome` reports
+ * them.
+ */
 async function examineHosts(home: string): Promise<Finding[]> {
   const { hosts } = listHosts(home);
   if (hosts.length === 0) return [];
@@ -96,6 +103,7 @@ function haltFinding(halt: HaltRow): Finding {
   return { about: 'halt', state: 'less', what: formatHalt(halt), next: liftCommand(halt) };
 }
 
+/** Checks the settings, the plan that `skein run` would make with them, and the state directory. */
 async function examineRepository(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
   const { examineHome, examinePlan, missing } = await import('../../../operations/repo/doctor.ts');
   const file = await skeinFile(fleet.repository);

@@ -10,7 +10,7 @@ import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, clock } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
 
-/** Kinds of lines that are derived, and so cite neither a ledger entry nor the journal. */
+/** Kinds of lines that are derived rather than recorded, so that no ledger entry or journal is shown as their source. */
 const NOTES: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
 
 export async function explainCommand(flags: Parsed, surface: Surface): Promise<Reply> {

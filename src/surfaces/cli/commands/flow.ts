@@ -1,7 +1,9 @@
 /**
  * `skein flow`: lists and shows flows, running or stopped, replays and fuzzes their agents, and promotes or rolls back a canary.
- * In a flow's status, `release` is an agent's canary, `edition` its version, the state `canaryAgent` means that the canary is in
- * progress, and `whole` holds the end-to-end figures.
+ *
+ * In a flow's status, `release` is an agent's canary and `edition` is its version. The state `trying` means that the canary is in
+ * progress. `whole` holds the flow's end-to-end figures, `slo` is a target for the p95 latency, and `letters` counts dead letters
+ * by agent.
  */
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
@@ -120,6 +122,7 @@ async function chosenAgents(file: string, flags: Parsed, surface: Surface, examp
   return usage(only === null ? `${file} exports no agent` : `${file} exports no agent ${only}${hint(only, names)}`, example);
 }
 
+/** `skein flow fuzz`: sends generated messages to each agent, and reports errors and nondeterminism. */
 async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
   if (file === undefined) throw failure('usage', 'fuzz requires a module that exports agents', example);
@@ -145,6 +148,7 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   return hasPassed ? 0 : 1;
 }
 
+/** `skein flow replay`: runs the agents in `file` on the flow's recorded messages, and reports results that differ. */
 async function replay(
   { name }: FlowSnapshot,
   home: string,
@@ -196,7 +200,10 @@ const sum = (
   what: 'done' | 'failed' | 'waiting' | 'running' | 'suspended' | 'awaitingApproval',
 ): number => agents.reduce((all, agent) => all + agent[what], 0);
 
-/** Returns `2` for `2 a1b2c3d4`. The suffix only distinguishes different source code under the same version. */
+/**
+ * Returns the version without its hash, such as `2` for the edition `2 a1b2c3d4`. The hash only distinguishes different source
+ * code under the same version.
+ */
 function versionLabel({ edition }: Release): string {
   return edition.slice(0, edition.lastIndexOf(' '));
 }

@@ -11,7 +11,8 @@ import { exposedFleet } from '../exposed-fleet.ts';
 
 export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const runFlags = flags.on('run') ? runFlagArguments(flags) : null;
-  // A project's own MCP configuration may start this command in the clone of an attempt.
+  // A project's own MCP configuration may start this command inside the clone of a run's attempt. If so, find that attempt's
+  // socket.
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   const exposed = await exposedFleet('mcp', flags, surface);
   if (!exposed.ok) return refuse(surface, exposed.problem);
@@ -34,7 +35,7 @@ export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitC
   return 0;
 }
 
-/** An MCP client shows only stderr, so the text is written in any case. */
+/** Reports a problem. An MCP client shows only stderr, so the readable text is written there even when the output is JSON. */
 function refuse(surface: Surface, problem: Problem): ExitCode {
   if (wantsJson(surface, false)) fail({ ...surface, stderr: { ...surface.stderr, isTTY: false } }, true, problem);
   return fail(surface, false, problem);

@@ -72,6 +72,7 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   return { document, text: (outputStyle) => [modelsLine(models, outputStyle)] };
 }
 
+/** Reads `--kv-budget`, the number of tokens that may be reserved in a server's KV (attention) cache, and `--weight`. */
 function readAdmissionOptions(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
   const budgets = flags.values<number | 'auto'>('kv-budget');
   if (budgets.length === 0) return { ok: true, value: {} };
@@ -103,7 +104,10 @@ function sumServerCounters(models: ModelServers): Totals {
 
 const formatCount = (count: number): string => count.toLocaleString('en');
 
-/** A one-line summary of the servers' health, load and prompt caching. */
+/**
+ * A one-line summary of the servers' health, load and prompt caching. `cachedTokens` are reported by the servers, and
+ * `expectedTokens` are estimated.
+ */
 export function modelsLine(models: ModelServers, style: Style): string {
   const servers = models.servers();
   const down = servers.filter(({ state }) => state === 'down');
