@@ -10,10 +10,14 @@ import type { Surface } from '../shared/surface.ts';
 import { readClusterAddress, readRegionStores } from './cluster/address.ts';
 import { readSecurityOptions } from './cluster/security-variables.ts';
 
-/** With `create`, the state directory need not exist. */
+/**
+ * What a command needs from its deployment. `reach` is `directory` to never use a cluster, `database` for all fleets of a
+ * cluster, or `fleet` for one of them. With `create`, the state directory need not exist.
+ */
 type CommandTarget = Target & { readonly create?: boolean };
 type Operation<T> = (deployment: Deployment) => T | Promise<T>;
 
+/** Opens the selected deployment and calls `use` with it. `--fleet` must name a fleet in a cluster. */
 export async function operate<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
   if (flags.on('local') && flags.text('store') !== null) throw failure('usage', '--local excludes --store', 'pass one of them');
   return operateOnHistory(flags, surface, { ...target, requiresCluster: flags.text('fleet') !== null }, use);
@@ -21,7 +25,7 @@ export async function operate<T>(flags: Parsed, surface: Surface, target: Comman
 
 /**
  * Like `operate`, but `--local` overrides `--store`, and `--fleet` may name an embedded fleet. The commands that read history
- * were released with these rules.
+ * keep these more lenient rules for compatibility.
  */
 export function operateOnHistory<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
   const reach = flags.on('local') ? 'directory' : target.reach;

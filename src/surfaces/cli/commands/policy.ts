@@ -2,6 +2,9 @@
  * `skein policy`: checks, tests, activates and explains Cedar authorization policies, and grants capabilities. The source
  * policies are in the repository's `policy` folder. The active policy is stored in `.skein/policy`, and changing it needs the
  * signatures of two reviewers.
+ *
+ * A *capability* is a signed grant of certain actions on certain resources, which expires. A *guardrail pack* is a named set of
+ * rules with an owner, who must review it regularly. A *case* is a test: a request with its expected decision.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -27,6 +30,10 @@ import { operate } from '../deployment.ts';
 
 const SUBCOMMANDS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
 
+/**
+ * `folder` has the source policies. From `StoredPolicy` come `files`, which locates the active policy, and `share`, which uploads
+ * changes to the cluster, if there is one.
+ */
 interface PolicyContext extends StoredPolicy {
   readonly folder: string;
   readonly json: boolean;
@@ -44,8 +51,8 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
     const what = `unknown policy command "${subcommand}"${hint(subcommand, SUBCOMMANDS)}`;
     throw failure('usage', what, 'skein policy --help');
   }
-  // `check` and `test` need no state. Recorded decisions stay on the node that made them, so the subcommands that read them use
-  // the local state directory.
+  // `check` and `test` need no stored state. `shadow`, and `explain` of an effect or a message, read recorded decisions, which
+  // stay on the node that made them. So all of these use the local state directory, even in a cluster.
   const isLocal =
     ['check', 'test', 'shadow'].includes(subcommand) ||
     (subcommand === 'explain' && /^(?:effect|message)\//.test(argument ?? ''));
@@ -131,6 +138,7 @@ async function test({ folder, json, flags, surface }: PolicyContext): Promise<Ex
   return report.failed.length === 0 && covered ? 0 : 1;
 }
 
+/** Evaluates recorded decisions again under the source policies, and lists those that would change. */
 async function shadow({ files, folder, json, flags, surface }: PolicyContext): Promise<ExitCode> {
   const { loadPolicy, shadowPolicy } = await platform();
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
@@ -146,6 +154,7 @@ async function shadow({ files, folder, json, flags, surface }: PolicyContext): P
   return 0;
 }
 
+/** Adds one reviewer's signature to an activation or a rollback. Exits with 3 while more signatures are needed. */
 async function activateOrRollBack(
   { files, share, folder, json, flags, surface }: PolicyContext,
   subcommand: string,
@@ -171,7 +180,7 @@ async function activateOrRollBack(
     report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;
   }
   if (!report.ok) throw new ProblemError(report.problem);
-  // `share` publishes the changed files to the deployment, and returns a problem if that fails.
+  // In a cluster, upload the changed files. `share` returns a problem if that fails.
   const shareProblem = await share();
   if (shareProblem !== null) throw new ProblemError(shareProblem);
   const { policy, previous, active, signed, needed, evidence } = report.value;
@@ -196,6 +205,10 @@ async function activateOrRollBack(
   return active ? 0 : 3;
 }
 
+/**
+ * `grant` signs a capability for the key in `--to`, derived from the capability in `file` if one is given. `accept` records that
+ * a principal holds the capability in `file`.
+ */
 async function grantOrAccept(
   context: PolicyContext,
   subcommand: 'grant' | 'accept',
@@ -235,6 +248,7 @@ async function grantOrAccept(
   return 0;
 }
 
+/** Returns 'none' if the file cannot be read or is not a capability. */
 async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
   try {
     const read = JSON.parse(await readFile(path, 'utf8')) as CapabilityFile;
@@ -255,6 +269,10 @@ function parseLimits(texts: readonly string[]): Record<string, number> | null {
   return limits;
 }
 
+/**
+ * Without an argument, shows the active policy and its history. Otherwise explains the decision for the id of a recorded
+ * decision, or for each case in a test file.
+ */
 async function explain({ files, folder, json, surface }: PolicyContext, argument: string | undefined): Promise<ExitCode> {
   const { findDecidedCase, explainCases, policyState } = await platform();
   if (argument === undefined) {
@@ -307,7 +325,7 @@ async function readTestCases(file: string, surface: Surface): Promise<Outcome<re
 
 /** Explanations for the decisions that no single policy accounts for. */
 const REASONS: Readonly<Record<string, string>> = {
-  // Runs are checked too, but their standard operations are allowed without a matching policy.
+  // The policy checks the effects of runs too, but their standard operations are allowed without a matching rule.
   'no-permit': 'no policy matches: denied, unless it is one of the standard operations of a run',
   'bad-input': 'the input is nested more than 64 levels deep, or has an invalid __entity, __extn or __expr field',
   'needs-approval': 'a message of a fleet or flow waits for skein approve; anything else is denied',
@@ -316,6 +334,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 type Explained = PolicyExplanation['decisions'][number];
 
+/** Renders one decision. `trims` lists the input fields that a limit has reduced. */
 function decisionLines({ name, verdict, reason, policies, errors, trims, halt }: Explained, style: Style): readonly string[] {
   return [
     `${style.paint(verdict === 'deny' ? 'alarm' : 'strong', `${verdict} ${reason}`)}  ${clean(name)}`,

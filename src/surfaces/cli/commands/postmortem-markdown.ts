@@ -1,4 +1,8 @@
-/** Formats a post-mortem as Markdown. Recorded text is escaped, so that it stays text wherever the document is rendered. */
+/**
+ * Formats a post-mortem as Markdown. Its statements cite the ledger entries that support them, as `LEDGER#N`. A `Counted` value
+ * is a number of entries with the first and the last of them. Recorded text is escaped, so that it stays text wherever the
+ * document is rendered.
+ */
 import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { iso } from '../../shared/summary.ts';
@@ -60,6 +64,10 @@ function formatHalts({ halts }: Postmortem): readonly string[] {
   return halts.flatMap((halt) => section(`Halt: ${halt.id}`, formatHalt(halt)));
 }
 
+/**
+ * Describes one halt. `before` counts the failures that preceded it, and `during` the work that completed while it was in force.
+ * `applied`, `lifted` and `recovered` cite the entries for those moments.
+ */
 function formatHalt(halt: HaltAccount): readonly string[] {
   const { by, level, scope, reason, orderedAt, applied, before, during, lifted, recovered, timeToRecoverMs } = halt;
   const order = `${by} ordered ${level} for ${scope === 'global' ? 'everything' : scope}${reason === '' ? '' : ` ("${reason}")`}`;

@@ -1,4 +1,6 @@
-/** `skein proof`: exports the history of one message for an auditor, or checks such an export. */
+/**
+ * `skein proof`: exports the history of one message as a proof that an auditor can verify, or checks such a proof with `--check`.
+ */
 import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
 import { matchesAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
@@ -48,6 +50,11 @@ function readExpectedAnswer(flags: Parsed): Json | undefined {
   }
 }
 
+/**
+ * Verifies a proof, against the trusted public `keys` if given. `verdict.sound` means that the proof is valid, and `verdict.sent`
+ * lists what it shows that agents sent. With `sender`, the check passes only if that agent sent something, which must match
+ * `answer` if that is given too.
+ */
 function checkProof(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
   const verdict = checkMessageProof(proof, keys);
   const own = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];

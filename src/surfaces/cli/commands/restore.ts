@@ -25,8 +25,8 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
   const read = (file: string): Promise<RestoreReport> =>
     operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file })).finally(() => steps.end());
   const restored = await (isObjectUrl(name) ? downloadViaFile(name, read) : read(resolve(surface.cwd, name)));
-  // `left` lists what the backup lacks, and `before` is where the replaced state was moved. `unerased` lists earlier user
-  // erasures that could not be applied again.
+  // `left` lists what the backup lacks, and `before` is where the replaced state was moved. A restore erases again the end users
+  // who had been erased, and `unerased` lists the erasures that it could not repeat.
   const { at, repository, ledgers, left, keys, before, unerased = [] } = restored;
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,

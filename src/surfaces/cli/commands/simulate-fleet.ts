@@ -9,6 +9,7 @@ import { clean, plural } from '../../shared/terminal.ts';
 import { loadFleet } from '../fleet/load.ts';
 import { sampleInputs } from '../fleet/sample-inputs.ts';
 
+/** Flags for the simulation of Skein's own test fleet, which `skein simulate` runs when no file is given. */
 const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
 const SHOWN_MAX = 5;
 const NONDETERMINISM_HINT =
@@ -43,6 +44,10 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   return result.failures.length === 0 && result.expected.deadLetters.length === 0 ? 0 : 1;
 }
 
+/**
+ * Renders the comparison. `expected` is the result of the run without faults, and `failures` are the seeds that ended
+ * differently.
+ */
 function describe(
   { inputs, expected, seeds, crashes, duplicates, failures }: Comparison,
   reproductionCommand: (seed: number) => string,

@@ -1,6 +1,10 @@
 /**
  * `skein simulate mesh`: reports how many synthetic agents commit an operation within the window around its target time. It reads
  * and writes no state.
+ *
+ * By default only the scheduler is simulated, and `--protocol` simulates the whole protocol. Each figure is a share of the agents
+ * `invited` to an operation: `inWindow` committed on time, and `onReceipt` would have been on time under the simpler strategy of
+ * acting when the message arrives. `extra` counts additional messages to standby agents.
  */
 import { type SimulatedOperation, simulateMesh } from '../../../features/mesh/simulate.ts';
 import { failure } from '../../../platform/problem.ts';

@@ -1,6 +1,8 @@
 /**
- * `skein simulate`: runs Skein's hosts and agents in virtual time under faults drawn from a random seed, and shrinks a failing
- * seed to a minimal reproduction. It reads and writes no state. A fleet file or `mesh` as the argument selects another simulator.
+ * `skein simulate`: runs Skein's built-in test fleet in virtual time, under faults drawn from a random seed. *Checkers* watch
+ * invariants and report *violations*. The first failing seed is shrunk to a minimal reproduction. Each simulation has a hash of
+ * all its events, which shows whether two runs were identical. It reads and writes no state. A fleet file or `mesh` as the
+ * argument selects another simulator.
  */
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
@@ -41,7 +43,7 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   let [failures, events] = [0, 0];
   const hashes = createHash('sha256');
   for (let n = 0; n < seeds; n++) {
-    // Several seeds count up from a number. A single seed may be any text.
+    // With `--seeds`, the seeds count up from the number in `--seed`. A single seed may be any text.
     const seed = seeds === 1 ? request.seed : String(Number(request.seed) + n);
     const run = simulateSeed({ ...request, seed }, trace, {}, crypto);
     first ??= run;
@@ -116,7 +118,8 @@ function reportLines(
   const activeFaults = Object.entries(faults).filter(([, value]) => value !== 0 && value !== false);
   const build = `  ${style.paint('dim', `build skein ${skein} (code ${code}), node ${node}, ${platform}`)}`;
   const summary = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
-  if (all.seeds > 1 && failed === null && !all.trace) return [summary, build]; // `--seed` prints the details of a single seed
+  // Details are printed only for a single seed, a failure or a trace.
+  if (all.seeds > 1 && failed === null && !all.trace) return [summary, build];
   return [
     ...(all.trace ? [...result.trace, ''] : []),
     summary,
@@ -138,6 +141,10 @@ function reportLines(
   ];
 }
 
+/**
+ * Reads the flags that shape the simulation. `storm` is how long faults are injected, `without` disables classes of faults,
+ * `only` selects incidents by index, and `codec` turns on the real wire encoding.
+ */
 function readRequest(flags: Parsed, seeds: number): FleetRequest {
   const usageError = (what: string): Error => failure('usage', what, 'skein help simulate');
   const misplaced = ['input', 'messages'].find((name) => flags.text(name) !== null);

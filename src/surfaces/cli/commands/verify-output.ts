@@ -13,14 +13,14 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { readText } from '../fleet/text-file.ts';
 
-/** Whether the ledger itself is intact, regardless of findings about the records and blobs that it covers. */
+/** Whether the ledger's own entries are intact. Findings that a stored record or blob does not match the ledger are ignored. */
 export function isLedgerSound({ findings }: LedgerReport): boolean {
   return findings.every(({ problem }) => problem === 'record' || problem === 'blob');
 }
 
 /**
- * Prints the newest signed checkpoint. It is meant to be saved and compared later, so piped output is the bare checkpoint, never
- * JSON.
+ * Prints the newest signed checkpoint, and uploads it if `--to` is given. It is meant to be saved and compared later, so piped
+ * output is the bare checkpoint, never JSON.
  */
 export async function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [unreachable] = verified.of === 'cluster' ? verified.report.unreached : [];
@@ -53,6 +53,7 @@ export async function printProof(
   return 0;
 }
 
+/** Reads a local file or an S3 object as text. Returns null if `file` is null. */
 export async function readFileOrObject(surface: Surface, file: string | null): Promise<string | null> {
   if (file !== null && isObjectUrl(file)) return getObject(file, readBody);
   try {

@@ -19,6 +19,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
+    // `--against` names checkpoints that were saved earlier, and `--keys` the public keys to trust.
     const [against, keys] = [
       await readFileOrObject(surface, flags.text('against')),
       await readFileOrObject(surface, flags.text('keys')),
@@ -121,6 +122,7 @@ function clusterText(
   ];
 }
 
+/** Describes how the journal and the stored records compare with the ledger. `journal` is undefined if they were not checked. */
 function journalText(journal: LedgerReport['journal'], indent: string): string[] {
   if (journal === undefined) return [];
   const { commits, records, erasedParts, uncoveredRecords, prunedBefore } = journal;

@@ -38,7 +38,8 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
   } = JSON.parse(await readFile(join(PACKAGE, 'package.json'), 'utf8')) as Manifest;
   const versions: Versions = { ...devDependencies, ...manifest.dependencies };
   const needed = Object.fromEntries(PACKAGES.map((name) => [name, `^${versions[name]!}`]));
-  // A globally installed Skein cannot import the project's AI SDK, so the project gets a vendored copy of Skein.
+  // A globally installed Skein cannot import the project's AI SDK (the package `ai`). So if the project has no Skein of its own,
+  // Skein is copied into `vendor/skein`.
   const needsVendoring = !isInstalled('skein', cwd);
   if (needsVendoring) needed.skein = `file:${VENDORED}`;
   const missing = Object.entries(needed).filter(([name]) => !isInstalled(name, cwd));

@@ -6,12 +6,16 @@ import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import { readText } from './text-file.ts';
 
-/** A quoted value may span lines. Node's `parseEnv` is not used: it skips a malformed line without a warning. */
+/**
+ * Matches `[export] NAME=VALUE [# comment]`. Its groups are the name, then the value in double quotes, single quotes, backticks
+ * or no quotes. A quoted value may span lines. Node's `parseEnv` is not used, because it skips a malformed line without a
+ * warning.
+ */
 const ASSIGNMENT =
   /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*(?:"((?:\\"|[^"])*)"|'([^']*)'|`([^`]*)`|([^#\n]*?))[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const LINE = /[^\n]*\n?/y;
 
-/** The variables that the previous call set. A reload may change or remove them. */
+/** The variables that the previous call of `applyEnvFiles` set. A reload may change or remove them. */
 const fromFiles = new Map<string, string>();
 const warned = new Set<string>();
 
@@ -27,7 +31,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
   const variables = new Map<string, string>();
   for (const path of paths)
     try {
-      // Python's virtual environments are often called `.env`.
+      // Skip the default file if it is missing or is a directory. Python's virtual environments are often called `.env`.
       if (isDefault && (statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? true)) continue;
       for (const [name, value] of parse(readText(path), path)) variables.set(name, value);
     } catch (error) {

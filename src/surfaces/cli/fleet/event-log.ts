@@ -8,6 +8,7 @@ import { streamStyle, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { contractShortName } from './running-fleet.ts';
 
+/** Events of the command itself, as opposed to those that the running fleet reports. */
 type ProcessEvent =
   | {
       readonly kind: 'started';
@@ -51,6 +52,7 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
   };
 }
 
+/** Returns the log line for an event, or null for routine events of the system agents (`skein-*`), which are not logged. */
 function formatEvent(event: Parameters<EventLog>[0]): Line | null {
   const { kind: _kind, traceparent, tracestate: _state, ...rest }: TraceContext & { readonly kind: string } = event;
   const all = { ...rest, ...traceIds(traceparent) };
@@ -141,6 +143,7 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
   }
 }
 
+/** The fleet's structure as JSON fields. `offers` are the contracts that its agents can be called with. */
 function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: FleetDefinition): object {
   const types = (contracts: typeof inputs): string[] => contracts.map(({ type }) => type);
   return {
@@ -153,6 +156,7 @@ function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: Fle
   };
 }
 
+/** The table that is printed at startup. An agent's `takes` and `says` are the contracts that it receives and emits. */
 function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind: 'started' }>, style: Style): string[] {
   const { agents, inputs, offers, timetables } = definition;
   const names = (contracts: typeof inputs): string => contracts.map(({ name }) => name).join(', ');

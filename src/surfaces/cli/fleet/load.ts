@@ -39,7 +39,7 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
     const details = [...userStackFrames(error), ...loader.configs.problems];
     return refuse('usage', `${file} did not load: ${errorMessage(error)}`, details, adviceFor(error, file));
   }
-  // A compiler that targets CommonJS wraps the default export once more.
+  // A compiler that targets CommonJS puts the default export under `default.default`.
   const found = [exported.default, (exported.default as typeof exported | null | undefined)?.default].find(isFleet);
   if (found !== undefined) return { ok: true, value: found };
   const named = Object.keys(exported).find((name) => isFleet(exported[name]));
@@ -67,6 +67,7 @@ function userStackFrames(error: unknown): string[] {
   );
 }
 
+/** Suggests a fix for an error in loading: install a missing package, correct a tsconfig alias, or correct the file. */
 function adviceFor(error: unknown, file: string): string {
   if (error instanceof AliasError) return 'correct the import, or "paths" in that file';
   const missing = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(errorMessage(error))?.[1];

@@ -21,7 +21,11 @@ export { contractShortName, typeNamed } from '../../shared/contract-names.ts';
 const RECONNECT_MS = 30_000;
 const USAGE_CODES: ReadonlySet<string> = new Set(['invalid-option', 'invalid-data', 'payload-too-large']);
 
-/** Runs `action` on the fleet that the flags select. A `Problem` or a `SkeinError` becomes the command's failure. With `--queue`, the fleet need not be running. */
+/**
+ * Runs `action` on the fleet that the flags select. A `Problem` that `action` returns, or a `SkeinError` that it throws, becomes
+ * the command's failure. With `--queue`, the fleet need not be running, and `action` also gets a connection that can queue
+ * messages until the fleet starts.
+ */
 export async function withFleet(
   command: string,
   flags: Parsed,

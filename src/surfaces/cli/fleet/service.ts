@@ -32,7 +32,10 @@ export function serviceSettings(flags: Parsed, surface: Surface): Outcome<Servic
   return cluster.ok ? { ok: true, value: { drainMs: Math.round(seconds * 1000), address, cluster: cluster.value } } : cluster;
 }
 
-/** `--listen` serves the first fleet. If one fleet fails, the others are stopped too. */
+/**
+ * Runs the fleets until a signal stops them, and returns the exit code. The HTTP server of `--listen` is for the first fleet
+ * only. If one fleet fails, the others are stopped too.
+ */
 export async function runFleets(
   fleets: readonly ServedFleet[],
   { drainMs, address, cluster }: ServiceSettings,
@@ -46,7 +49,7 @@ export async function runFleets(
   const supervisors = fleets.map((fleet) => new Supervisor({ ...fleet, cluster, drainMs }));
   const served = address === null ? null : await serve({ ...address, home }, supervisors[0]!, flags, surface);
   if (served?.ok === false) return fail(surface, json, served.problem);
-  if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= new URL(served.value.url).origin; // for the URLs of callbacks
+  if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= new URL(served.value.url).origin; // callback URLs are built from it
   const running = new Set(supervisors);
   let isStopping = false;
   const stop = (why: string): void => {
@@ -54,7 +57,7 @@ export async function runFleets(
     for (const supervisor of running) supervisor.stop(why);
   };
   const stopListening = surface.onSignal(stop);
-  // By default Node would end the process, and with it every agent, for one handler's missing `await`.
+  // Without this listener, a missing `await` in one handler would make Node end the process, and with it every agent.
   const onRejection = (error: unknown): void =>
     log({
       kind: 'unhandled-rejection',
@@ -67,7 +70,7 @@ export async function runFleets(
       watch: flags.on('watch'),
       url: served?.value.origin ?? null,
     });
-    // The URL contains a token, so it is printed only on a terminal, never to JSON logs, which are collected.
+    // The URL contains a token, so it is printed only in text output. JSON logs are often collected and stored.
     if (started.ok && served !== null && !json) surface.stdout.write(`  console  ${served.value.url}\n\n`);
     const code = started.ok ? await supervisor.ended : fail(surface, json, started.problem);
     running.delete(supervisor);

@@ -11,7 +11,8 @@ import { FileWatcher } from './file-watcher.ts';
 
 const SAME_SIGNAL_MS = 50; // a signal this soon is a duplicate: npm forwards the Ctrl-C that its child has already received
 const CLOSE_MS = 1_000;
-const [OPEN_ATTEMPTS, IN_USE_MS] = [5, 200]; // a command such as `skein approve` briefly locks a stopped fleet's store
+// Opening is retried, because a command such as `skein approve` briefly locks a stopped fleet's store.
+const [OPEN_ATTEMPTS, IN_USE_MS] = [5, 200];
 
 interface SupervisorOptions {
   readonly home: string;
@@ -109,6 +110,10 @@ export class Supervisor {
     return drained?.unfinished ?? 0;
   }
 
+  /**
+   * Loads the fleet file again and replaces the running fleet. If the new version fails to load or to open, the previous one runs
+   * on.
+   */
   async #reload(): Promise<void> {
     const { load, log } = this.#options;
     const before = this.#current?.definition;

@@ -11,7 +11,7 @@ import { jsonArgument, messageId, contractShortName, messageNotOpenProblem, with
 
 export async function signalCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  // The default data is `{}`, because a handler would take null for a missed deadline.
+  // The default data is `{}`, because a handler that receives null would think that its wait had timed out.
   const [word, name, text = '{}'] = flags.words;
   const id = unwrap(messageId(word, 'signal'));
   if (flags.on('status')) {
@@ -24,6 +24,7 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
     const fleet = connection.fleet.name;
     const isOpen = await connection.request({ op: 'signal', id, name, data, token: flags.text('key') ?? randomUUID() });
     if (isOpen !== true) return messageNotOpenProblem(id, fleet);
+    // `kept` has the signals that no handler has received yet, and `awaited` those that handlers wait for.
     const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id });
     const warning = kept.includes(name) ? notAwaitedWarning(name, awaited) : null;
     const document = { schema: 'skein.signalled.v1', fleet, id, name, received: warning === null, awaited };
@@ -36,6 +37,7 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
 function notAwaitedWarning(name: string, awaited: readonly string[]): string {
   const kept = `no handler waits for "${name}" yet, so the signal is kept until one does`;
   if (awaited.length === 0) return kept;
+  // An awaited name may be a full contract type. Its short name is then a candidate for the "did you mean" hint too.
   const names = awaited.flatMap((one) =>
     /\.v\d+$/.test(one) && one.split('.').length === 4 ? [contractShortName(one), one] : [one],
   );

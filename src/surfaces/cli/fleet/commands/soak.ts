@@ -1,4 +1,8 @@
-/** `skein soak`: runs a fleet file under sustained input in a scratch state directory, and reports growth and loss. */
+/**
+ * `skein soak`: runs a fleet file in a child process under sustained input, in a temporary state directory. It reports whether
+ * memory, handles or the backlog keep growing, and whether any input was lost or processed twice (`doubled`). `--kills` also
+ * kills and restarts the child.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -21,7 +25,7 @@ export async function soakCommand(flags: Parsed, surface: Surface): Promise<Repl
   const [minutes, rate, kills] = [flags.number('minutes') ?? 10, flags.number('rate') ?? 10, flags.number('kills') ?? 0];
   const { cwd } = surface;
   // Environment files are read here and not in the child process, so that the address of the user's cluster can be removed from
-  // its environment.
+  // the child's environment. The empty `SKEIN_ENV_FILE` keeps the child from reading them again.
   unwrap(applyEnvFiles(flags.all('env-file'), cwd));
   const env = { ...surface.env, SKEIN_ENV_FILE: '' };
   const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];
@@ -74,6 +78,7 @@ function formatProgress({ seconds, inputs, heapBytes, handles, backlog, latencyM
   return `${formatDuration(1000 * seconds)}: ${plural(inputs, 'input')}, ${state}, ${plural(deadLetters, 'dead letter')}`;
 }
 
+/** Renders the report. A trend's `floors` are the lowest values of a measure in each quarter of the judged part of the run. */
 function describe({ fleet, seconds, kills, inputs, last, samples }: SoakRun, { verdict, findings, growth }: Verdict): string[] {
   const { sent, completed, expired, failed, open, lost, doubled } = inputs;
   const p95 = samples.flatMap(({ latencyMsP95 }) => latencyMsP95 ?? []).toSorted((a, b) => a - b);

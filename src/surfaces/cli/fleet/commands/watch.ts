@@ -1,4 +1,7 @@
-/** `skein watch`: runs one fleet for each repository, which turns its tickets into pull requests. */
+/**
+ * `skein watch`: runs one fleet for each repository, which turns the repository's tickets into pull requests. A *forge* is the
+ * service that hosts them, such as GitHub. Its access token must be kept from the agents.
+ */
 import { basename, resolve } from 'node:path';
 import { buildRunRequest, resolveSettings, skeinFile } from '../../../../features/run/config/index.ts';
 import { removeTokens, openWatchSources } from '../../../../operations/watch/sources.ts';
@@ -31,8 +34,8 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
 }
 
 /**
- * Builds the fleet for one repository. `count` is the number of watched repositories, which share the forge's rate limits and any
- * daily budget that does not come from their own `skein.yaml`.
+ * Builds the fleet for one repository. `repositoryCount` is the number of watched repositories. They share the forge's rate
+ * limits, and they split the daily budget unless it comes from the repository's own `skein.yaml`.
  */
 async function createWatchFleet(
   directory: string,
@@ -50,6 +53,7 @@ async function createWatchFleet(
   const { agents } = configured;
   if (agents.length === 0)
     throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
+  // `costMax` and `costDayMax` are in millionths of a USD.
   const { costMax, costDayMax, agentsMax } = limits;
   const maxCostUsd = costMax.value === null ? WATCH_DEFAULTS.maxCostUsd : costMax.value / 1e6;
   const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
@@ -83,7 +87,7 @@ async function createWatchFleet(
   const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
   const filtered: EventLog = (event) => {
     if (event.kind === 'started') log({ kind: 'watching', detail: watching });
-    // Expected, because the agents keep the machine busy.
+    // The alert for slow messages is dropped. It is to be expected, because the agents keep the machine busy.
     else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return;
     else if (!ROUTINE.has(event.kind)) log(event);
   };

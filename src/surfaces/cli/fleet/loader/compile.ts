@@ -16,8 +16,10 @@ const HONOURED = [
   'target',
   'useDefineForClassFields',
 ];
+/** Signs that a file expects the classic JSX transform, which calls a factory such as `React.createElement`. */
 const CLASSIC_JSX = /@jsx\s|^\s*import\s+(?:\*\s+as\s+)?React\b/m;
 
+/** `typescript-classic` is the TypeScript package that has the JavaScript compiler API. */
 let compiler: typeof classic | undefined;
 
 /** The result has an inline source map. Throws a `SyntaxError` whose stack has the position. */

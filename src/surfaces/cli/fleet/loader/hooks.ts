@@ -1,6 +1,7 @@
 /**
- * The Node module hooks that load a fleet file and its imports as a TypeScript project would. They also track the user's files,
- * so that a reload evaluates them again.
+ * The Node module hooks that load a fleet file and its imports as a TypeScript project would, for example with tsconfig aliases
+ * and without file extensions. They also track the user's own files (`localFiles`), so that a reload evaluates those again. Node
+ * cannot unload an ES module, so each reload imports them under a new URL, with the query `?load=N`.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire, type LoadHookSync, registerHooks, type ResolveFnOutput, type ResolveHookSync } from 'node:module';
@@ -14,6 +15,7 @@ import type { Inspect } from './type-imports.ts';
 
 const MANIFEST = new URL('../../../../../package.json', import.meta.url);
 const OWN_NAME = /^skein(?:\/|$)/;
+/** Code that makes a CommonJS module load its own file again through Node's regular `require`. See `#load`. */
 const REQUIRE_SELF = 'delete module.constructor._cache[__filename]; module.exports = module.require(__filename);';
 
 type Resolve = (specifier: string, importer: string) => ResolveFnOutput;
@@ -46,6 +48,10 @@ export class ProjectLoader {
     return import(pathToFileURL(path).href);
   }
 
+  /**
+   * The resolve hook. It resolves an import as TypeScript would, tracks the user's files, and prepares the source of those that
+   * need a transform.
+   */
   readonly #resolve: ResolveHookSync = (specifier, context, next) => {
     if (OWN_NAME.test(specifier))
       try {
@@ -54,11 +60,12 @@ export class ProjectLoader {
         // The project has no copy of Skein, as with a global install, so use the running one.
         return { url: ownEntryPoint(specifier), shortCircuit: true };
       }
-    const original = { ...context }; // `next` merges its argument into `context`
+    const original = { ...context }; // copied, because `next` merges its argument into `context`
     const importer = filePathFromUrl(context.parentURL);
     const isImport = [...context.conditions].includes('import');
     const isFromProject =
       this.localFiles.has(importer) || this.localFiles.has(filePathFromUrl(specifier)) || this.#transformed.has(importer);
+    // Only two kinds of request are handled: those from the user's project, and ES imports inside installed packages.
     if (!isFromProject && !(isImport && isInstalled(importer))) return next(specifier, context);
 
     const resolve: Resolve = (wanted, from) => {
@@ -96,19 +103,26 @@ export class ProjectLoader {
     const source = this.#transformed.get(filePathFromUrl(url));
     const loaded = source === undefined ? next(url, context) : { format: source.format, source: source.code, shortCircuit: true };
     if (loaded.format !== 'commonjs' || loaded.source == null || ![...context.conditions].includes('import')) return loaded;
-    // Under a load hook, Node 22 gives an imported CommonJS module a `require` without hooks or `cache`. So `REQUIRE_SELF` has
-    // the real CommonJS loader run the file. The copy after it never runs, and is only scanned for export names.
+    // While a load hook is registered, Node 22 gives an imported CommonJS module a `require` that has no hooks and no `cache`. To
+    // avoid that, the source is prefixed with `REQUIRE_SELF`, so that the regular CommonJS loader runs the file. The original
+    // source follows but never runs. Node only scans it for export names.
     const text = typeof loaded.source === 'string' ? loaded.source : new TextDecoder().decode(loaded.source);
     const copy = text.replace(/^#!/, '//');
-    // TypeScript is wrapped in a function, because type stripping rejects a top-level `return`. JavaScript is not, because the
-    // scan finds re-exports only at the top level.
+    // The original source is disabled by a preceding `return`. TypeScript is wrapped in a function instead, because type
+    // stripping rejects a top-level `return`. JavaScript is not wrapped, because Node's scan finds re-exports only at the top
+    // level.
     return {
       ...loaded,
       source: REQUIRE_SELF + (TYPESCRIPT.test(filePathFromUrl(url)) ? `(function () {${copy}\n});` : `return;${copy}`),
     };
   };
 
+  /**
+   * Returns the code to run for a file. If Node cannot load the file as it is (`isNative` is false), stores that code for the
+   * load hook.
+   */
   #prepare(path: string, isImport: boolean, resolve: Resolve): Source {
+    // Looks into an imported module, so that imports which name only types can be removed.
     const inspect: Inspect = (specifier, importer) => {
       let target: string;
       try {
@@ -117,12 +131,14 @@ export class ProjectLoader {
         return { kind: 'missing' };
       }
       if (!TYPESCRIPT.test(target)) return { kind: 'other' };
-      if (!isInstalled(target)) this.localFiles.add(target); // watch it: an edit may turn a type into a value
+      // Watch this file too, since an edit may turn one of its types into a value.
+      if (!isInstalled(target)) this.localFiles.add(target);
       const { format, text } = this.#sources.plain(target);
       return format === 'module' ? { kind: 'typescript', path: target, text } : { kind: 'other' };
     };
     let source = this.#sources.runnable(path, inspect);
-    // `require` ignores the `?load=N` query and would return the cached ES module, so a reload compiles the file to CommonJS.
+    // On a reload, `require` would return the cached ES module, because it ignores the `?load=N` query. So the file is compiled
+    // to CommonJS, unless it uses `import.meta`.
     const isStale = !isImport && this.#loads > 1 && source.format === 'module' && !source.text.has('import', '.', 'meta');
     if (isStale) source = this.#sources.asCommonJs(path);
     if (source.isNative) this.#transformed.delete(path);

@@ -15,8 +15,8 @@ export const __filename = ${quoted(path)}, __dirname = ${quoted(dirname(path))},
 }
 
 /**
- * A module for a JSON file, with its fields as named exports. `load` numbers the reload, and importers share the value within
- * one.
+ * A module for a JSON file, with its fields as named exports. `load` is the number of the reload, and becomes part of the URL. So
+ * importers share one value until the next reload.
  */
 export function jsonModule(path: string, load: number): string {
   const text = readText(path);

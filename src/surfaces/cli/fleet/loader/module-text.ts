@@ -18,7 +18,10 @@ export interface Binding extends Span {
   readonly alias: string;
 }
 
-/** `import … from`, `export { … }`, `export { … } from` or `export * from`. In the last, both the name and the alias are `*`. */
+/**
+ * One of `import … from`, `export { … }`, `export { … } from` and `export * from`. For `export * from`, the binding's name and
+ * alias are both `*`. `specifier` is null if there is no `from`.
+ */
 export interface Declaration extends Span {
   readonly kind: 'import' | 'export';
   readonly specifier: string | null;
@@ -34,7 +37,7 @@ const DECLARERS = new Set(['const', 'let', 'var', 'function', 'class']);
 
 export class ModuleText {
   readonly declarations: Declaration[] = [];
-  /** The identifiers outside those declarations, without property names. */
+  /** The identifiers that occur outside `declarations`, except property names. */
   readonly names = new Set<string>();
   readonly #tokens: Token[] = [];
 
@@ -54,12 +57,15 @@ export class ModuleText {
     }
   }
 
-  /** Whether these tokens follow each other somewhere. */
+  /** Whether the code contains this sequence of tokens, such as `import`, `.`, `meta`. */
   has(...values: readonly string[]): boolean {
     return this.#tokens.some((_, i) => values.every((value, offset) => this.#at(i + offset) === value));
   }
 
-  /** Whether the module uses the name, and neither declares it nor tests whether it exists. */
+  /**
+   * Whether the module expects `name` to be a global. That is so if it uses the name, but does not declare, assign, destructure
+   * or import it, and does not test it with `typeof`.
+   */
   assumes(name: string): boolean {
     return (
       this.names.has(name) &&
@@ -71,7 +77,10 @@ export class ModuleText {
     );
   }
 
-  /** Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax errors in V8. */
+  /**
+   * Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax errors in V8. `accessor` and
+   * `using` count only if a space and an identifier follow, since they are also valid variable names.
+   */
   hasProposedSyntax(): boolean {
     const words = 'DisposableStack' in globalThis ? ['accessor'] : ['accessor', 'using'];
     return this.#tokens.some(

@@ -23,17 +23,23 @@ export class AliasError extends Error {
   readonly code = 'MODULE_NOT_FOUND'; // the code that callers of an optional `require` check for
 }
 
+/**
+ * Tries three things in order: a file of the user's that the tsconfig maps the specifier to, Node's own resolution, and other
+ * spellings of the path that Node looked for.
+ */
 export function resolveImport(specifier: string, importer: string, config: TsConfig | null, node: NodeResolver): ResolveFnOutput {
   const isBare = !/^(?:\.\.?(?:\/|$)|\/|file:|data:)/.test(specifier) && !isBuiltin(specifier);
   const { paths = [], isAlias = false } = isBare && config !== null ? mappedPaths(config, specifier) : {};
   const mapped = paths.map(sourceFile).find((path) => path !== undefined);
-  // `"*": ["node_modules/*"]` must not bypass the `exports` of a package.
+  // A mapping into node_modules, such as `"*": ["node_modules/*"]`, is left to Node first, so that it does not bypass the
+  // `exports` of a package.
   if (mapped !== undefined && !isInstalled(mapped)) return node.file(mapped);
   let failure: unknown;
   let wanted: string;
   try {
     const resolved = node.specifier(specifier);
-    // The hook in `module-resolution.ts` resolves `.mjs` files without checking that they exist, so check here.
+    // The CLI's own resolve hook (`module-resolution.ts`) resolves `.mjs` files without checking that they exist. The file may
+    // really be `.mts`, so check here.
     wanted = filePathFromUrl(resolved.url);
     if (!wanted.endsWith('.mjs') || isFile(wanted) || sourceFile(wanted) === undefined) return resolved;
   } catch (error) {
@@ -59,6 +65,7 @@ export function filePathFromUrl(url: unknown): string {
   return typeof text === 'string' && text.startsWith('file:') ? fileURLToPath(text) : '';
 }
 
+/** Finds the file that a path refers to, by trying TypeScript's extensions, and then a directory's `main` or `index`. */
 function sourceFile(path: string): string | undefined {
   const spellings = (one: string): string[] => [
     one,

@@ -23,6 +23,7 @@ export interface Source {
   readonly format: 'module' | 'commonjs';
   /** The JavaScript to run. */
   readonly code: string;
+  /** The code's tokens, imports and exports. */
   readonly text: ModuleText;
   /** True if Node would produce the same code from the file, so that no load hook is needed. */
   readonly isNative: boolean;
@@ -65,13 +66,15 @@ export class Sources {
 
   #read(path: string): Source {
     const written = readFileSync(path, 'utf8');
+    // Null if stripping types is not enough, as for JSX or enums, so that the file must be compiled.
     const stripped = path.endsWith('x') ? null : TYPESCRIPT.test(path) ? withoutTypes(written) : written;
     const text = new ModuleText(stripped ?? written);
     const format = detectFormat(path, written, text);
     const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
     if (stripped === null || text.hasProposedSyntax() || (format === 'commonjs' && hasImports))
       return this.#compiled(path, written, format);
-    // Node strips no types below node_modules, and Node 22 resolves the `require` of a stripped file without hooks.
+    // Two kinds of TypeScript file need Skein's load hook. Node strips no types below node_modules. And when Node 22 has stripped
+    // a CommonJS file, it resolves that file's `require` calls without hooks.
     const needsHook = isInstalled(path) || (format === 'commonjs' && text.names.has('require'));
     return { format, code: stripped, text, isNative: !(TYPESCRIPT.test(path) && needsHook) };
   }
@@ -94,7 +97,7 @@ function withoutTypes(written: string): string | null {
   try {
     return stripTypeScriptTypes(written);
   } catch {
-    return null; // the compiler translates it, or reports the syntax error
+    return null; // the caller then uses the compiler, which translates the file or reports its syntax error
   }
 }
 

@@ -34,6 +34,7 @@ export class TsConfigs {
     return config;
   }
 
+  /** Reads a tsconfig and merges it over those that it extends. `extending` lists the files that led here, to detect a cycle. */
   #read(path: string, extending: readonly string[], projectDirectory: string): TsConfig {
     this.files.add(path);
     const options: Record<string, unknown> = {};
@@ -72,6 +73,7 @@ export class TsConfigs {
 export function mappedPaths(config: TsConfig, specifier: string): { readonly paths: string[]; readonly isAlias: boolean } {
   const { baseUrl, paths } = config.options;
   const base = typeof baseUrl === 'string' ? baseUrl : null;
+  // As in TypeScript, an exact pattern wins, and otherwise the one with the longest prefix. `star` is the text that `*` matched.
   const matches = Object.entries(isPlainObject(paths) ? paths : {}).flatMap(([pattern, targets]) => {
     const [prefix = '', suffix] = pattern.split('*');
     if (suffix === undefined) return pattern === specifier ? [{ rank: Number.MAX_SAFE_INTEGER, star: '', targets }] : [];
@@ -95,6 +97,7 @@ export function isFile(path: string): boolean {
   }
 }
 
+/** Finds the file that an `extends` entry names, either by path or as a package. */
 function extendedFile(name: string, from: string): string | undefined {
   const inPlace = (path: string): string[] => [path, `${path}.json`, join(path, 'tsconfig.json')];
   const slashed = withSlashes(name);
@@ -123,7 +126,7 @@ function withSlashes(path: string): string {
   return path.replaceAll('\\', '/');
 }
 
-/** Comments and trailing commas become spaces, so that an error has the position in the file. */
+/** Parses JSON with comments and trailing commas. They become spaces, so that the position in a parse error matches the file. */
 function parseJsonWithComments(text: string): unknown {
   const parts: string[] = [];
   let last = -1;

@@ -1,6 +1,7 @@
 /**
- * Removes the types that a module imports or exports without the `type` keyword. They are overwritten with spaces, so every function
- * keeps its source text and its position.
+ * Removes the types that a module imports or exports without the `type` keyword, as in `import { SomeType } from './a'`. Node's
+ * type stripping keeps such names, and the import then fails. They are overwritten with spaces, so every function keeps its
+ * source text and its position.
  */
 import type { Binding, ModuleText, Span } from './module-text.ts';
 
@@ -11,8 +12,13 @@ export type Target =
 
 export type Inspect = (specifier: string, importer: string) => Target;
 
+/**
+ * `code` has had its type annotations stripped, and `text` is its token analysis. So an imported name that is missing from
+ * `text.names` is either a type or unused.
+ */
 export function withoutTypeImports(code: string, text: ModuleText, path: string, inspect: Inspect): string {
   const { declarations, names } = text;
+  // The bindings of `export { … }` lists that have no `from`.
   const listed = declarations.flatMap(({ specifier, bindings }) => (specifier === null ? bindings : []));
   const values = new Set(names);
   const removed: Span[] = [];
@@ -22,6 +28,7 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     let inspected: Target | undefined;
     const target = (): Target => (inspected ??= inspect(specifier, path));
     const isType = ({ name }: Binding): boolean => name !== '*' && !mayExport(target(), name, inspect, new Set());
+    // A binding is needed if the code uses it, or if it is a value that this module exports again.
     const unneeded = bindings.filter((binding) => {
       if (kind === 'import' && names.has(binding.alias)) return false;
       const isExported = kind === 'export' || listed.some(({ name }) => name === binding.alias);
@@ -30,12 +37,14 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     if (kind === 'import') for (const binding of bindings) if (!unneeded.includes(binding)) values.add(binding.alias);
     if (unneeded.length === 0) continue;
     const isWhole = unneeded.length === bindings.length;
-    // Remove the whole declaration only if the module is missing or a type is named. If all names are values, the module is still
-    // evaluated, as in Node.
+    // If no binding is needed, the whole declaration is removed when the module is missing or one of the bindings is a type. If
+    // they are all values, the declaration stays, so that the module is still evaluated, as in Node.
     if (isWhole && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
+    // Otherwise remove single bindings: those in braces, and those that are types.
     else if (!isWhole || target().kind === 'other')
       removed.push(...unneeded.filter((one) => code.slice(declaration.start, one.start).includes('{') || isType(one)));
   }
+  // A name in a local export list that is not a value must be a type.
   removed.push(...listed.filter(({ name }) => !values.has(name)));
   return removed.reduce(blank, code);
 }

@@ -1,6 +1,7 @@
 /**
- * The child process that runs the fleet during `skein soak`. Only this process loads the user's code. It keeps no state for
- * finished inputs, so that the test itself does not look like a leak.
+ * The child process that runs the fleet during `skein soak`, a long load test. Only this process loads the user's code. The
+ * parent sends it requests (`do`) to send an input, await a result, measure or close, and it answers with messages (`is`). It
+ * keeps no state for finished inputs, so that the test itself does not look like a leak.
  */
 import { readdirSync } from 'node:fs';
 import type {
@@ -17,6 +18,7 @@ import { loadFleet } from '../load.ts';
 import { sampleInputs } from '../sample-inputs.ts';
 import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
 
+/** The number of sample inputs to generate if no file is given. They are reused in a cycle. */
 const GENERATED = 1_000;
 const DRAIN_MS = 2_000;
 
@@ -42,8 +44,8 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   });
   if (!samples.ok) return samples;
   try {
-    // Disable topics, so that the test cannot reach real ones. The project may use an earlier Skein release, which has no topics
-    // and rejects the option.
+    // Disable topics, so that the test cannot reach a real message broker. The project may use an earlier Skein release that
+    // rejects the option. Its fleet definitions have no `sources` field.
     const isolated = Object.hasOwn(definition, 'sources') ? { topics: false } : {};
     serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
     return { ok: true, value: definition.name };
@@ -65,6 +67,7 @@ function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readon
     }
     if (request.do === 'await') {
       const since = performance.now() - request.ageMs;
+      // A result that is not found has expired if the input is older than the retention time. Otherwise it was lost.
       const missing = (): 'expired' | 'lost' => (performance.now() - since >= keepResultsMs ? 'expired' : 'lost');
       const how = await fleet.result(request.id).then(
         () => 'completed' as const,
@@ -101,7 +104,8 @@ async function measure(fleet: RunningFleet): Promise<Reading> {
     queued: sum(({ waiting }) => waiting),
     running: sum(({ running }) => running),
     suspended: sum(({ suspended, awaitingApproval }) => suspended + awaitingApproval),
-    // Either count can be too low: the list is only one page, and the agents' counts omit policy denials.
+    // Take the larger of two counts, because either can be too low: `letters` is only one page, and `given_up` omits policy
+    // denials.
     deadLetters: Math.max(
       letters.length,
       sum(({ given_up: count }) => count),

@@ -31,11 +31,11 @@ export class FleetProcess {
       env: { ...inherited, SKEIN_HOME: target.home },
       execArgv: [...process.execArgv, '--expose-gc'],
       stdio: ['ignore', output, output, 'ipc'],
-      detached: true, // so that Ctrl-C reaches only the command
+      detached: true, // so that Ctrl-C reaches only the parent
     });
     closeSync(output);
     this.#child.on('message', (message: FromFleet | null) => {
-      if (message === null) return; // the user's code may send too, as it would under a process manager
+      if (message === null) return; // the user's code may call `process.send` too, with any value
       if (['up', 'unusable', 'measured'].includes(message.is)) this.#onReply?.(message);
       else onMessage(message);
     });

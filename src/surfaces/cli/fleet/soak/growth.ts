@@ -44,16 +44,18 @@ export interface Minimum {
 
 export const MINIMUM: Minimum = { seconds: 20, inputs: 100 };
 const SAMPLES_MIN = 12;
-const HEAP_TOLERANCE = 2_000_000; // compiled code and buffer pools
-const KEY_CACHE = { bytesPerInput: 250, bytesMax: 3_000_000 } as const; // the host's cache of idempotency keys
+const HEAP_TOLERANCE = 2_000_000; // bytes; allows for compiled code and buffer pools
+const KEY_CACHE = { bytesPerInput: 250, bytesMax: 3_000_000 } as const; // allows for the host's cache of idempotency keys
 const HANDLES_TOLERANCE = 8;
 const BACKLOG_TOLERANCE = 10;
 const BYTES_PER_OPEN_MESSAGE = 8_000; // held by Skein and by the test's own wait for the result
+/** Growth counts as steady if each step from one quarter to the next makes up at least this share of the total rise. */
 const STEP_SHARE_MIN = 0.1;
 
 /**
- * Judges the samples since the last restart, without the first third, which is warm-up. A measure grows if its floor rises in
- * every quarter, which excludes a sawtooth, a single step and a cache that has filled. Returns null if the run was too short.
+ * Judges the samples since the last restart, without their first third, which is warm-up. They are split into four quarters, and
+ * a measure's *floor* is its lowest value in a quarter. A measure grows if its floor rises from each quarter to the next. That
+ * excludes a sawtooth, a single step and a cache that has filled. Returns null if the run was too short.
  */
 export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIMUM): Growth | null {
   const sinceRestart = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);
@@ -69,6 +71,7 @@ export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIM
     const isSteady = floors.slice(1).every((floor, i) => floor - floors[i]! >= STEP_SHARE_MIN * totalRise(floors));
     return { measure, floors, tolerance, growing: isSteady && totalRise(floors) > tolerance };
   };
+  // Open messages hold memory and running handlers hold handles, so a rise in their numbers widens those tolerances.
   const moreOpen = Math.max(0, totalRise(quarterFloors(({ backlog, running, suspended }) => backlog + running + suspended)));
   const moreRunning = Math.max(0, totalRise(quarterFloors(({ running }) => running)));
   const trends = [

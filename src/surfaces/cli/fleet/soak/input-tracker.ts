@@ -1,11 +1,16 @@
 /**
- * Tracks each input of a soak test from sending to completion, across restarts of the fleet's process, and counts the inputs that
- * were lost or processed twice. Does no I/O.
+ * Tracks each input of a soak test (a long load test) from sending to completion, across restarts of the fleet's process. It
+ * counts the inputs that were lost or processed twice (`doubled`). Does no I/O: its methods return the requests (`ToFleet`) that
+ * the caller must send.
+ *
+ * An input is first sent. The fleet then refuses it, or accepts it under a message id. An accepted input is awaited until it has
+ * ended.
  */
 import type { FromFleet, Reading, ToFleet } from './messages.ts';
 
+/** How many of the latest accepted inputs are sent again, to test that the fleet deduplicates them. */
 const REPEATED_INPUTS = 100;
-const COMPLETIONS_KEPT = 500_000; // per generation, of which two are kept; bounds memory in a run of days
+const COMPLETIONS_KEPT = 500_000; // per set in `#completions`; bounds memory in a test that runs for days
 
 export interface InputCounts {
   sent: number;
@@ -19,6 +24,7 @@ export interface InputCounts {
 
 interface OpenInput {
   readonly sentAt: number;
+  /** The message id, or null until the fleet has accepted the input. */
   id: string | null;
   /** The input was open during a kill, so its latency is not representative. */
   wasInterrupted: boolean;
@@ -38,6 +44,7 @@ export class InputTracker {
   readonly #recent = new Map<number, string>();
   /** Accepted inputs that were sent again to test idempotency, with the message id that the reply must have. */
   #repeats = new Map<number, string>();
+  /** Recent completions, to detect duplicates. When the first set is full, it replaces the second and a new set begins. */
   #completions: [Set<string>, Set<string>] = [new Set(), new Set()];
   #forgotten = 0;
 
@@ -73,6 +80,7 @@ export class InputTracker {
     return [...open, ...this.repeats()];
   }
 
+  /** Returns requests that send the most recently accepted inputs again. */
   repeats(): ToFleet[] {
     this.#repeats = new Map(this.#recent);
     return [...this.#repeats.keys()].map((input) => ({ do: 'send', input }));
@@ -84,6 +92,7 @@ export class InputTracker {
     if (message.is !== 'accepted' && message.is !== 'refused' && message.is !== 'ended') return null;
     const { input } = message;
     const [open, first] = [this.#open.get(input), this.#repeats.get(input)];
+    // This is the reply to a repeated input. A different message id means that the fleet accepted the input twice.
     if (message.is !== 'ended' && first !== undefined) {
       this.#repeats.delete(input);
       if (message.is === 'accepted' && message.id !== first && this.#recent.delete(input)) this.counts.doubled += 1;
@@ -110,8 +119,8 @@ export class InputTracker {
   }
 
   /**
-   * Compares the reported completions with the store's counts. `reported` must be a copy of `committed` from before the reading
-   * was requested.
+   * Compares the completions that the fleet reported with the counts in its store (`done`). `reported` must be a copy of
+   * `committed` from before those counts were requested, or later completions would seem to be missing.
    */
   reconcile(reported: ReadonlyMap<string, number>, { done }: Pick<Reading, 'done'>): void {
     const missing = done.reduce((sum, [agent, count]) => sum + Math.max(0, (reported.get(agent) ?? 0) - count), 0);

@@ -1,4 +1,7 @@
-/** Drives a soak test: sends inputs at a fixed rate, kills and restarts the fleet's process, and takes samples. */
+/**
+ * Drives a soak test, which is a long load test: sends inputs at a fixed rate, kills and restarts the fleet's process, and takes
+ * samples of its memory and queues. An `InputTracker` follows each input to detect losses and duplicates.
+ */
 /* oxlint-disable no-await-in-loop -- a run is a sequence of steps in time */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Outcome } from '../../../../platform/index.ts';
@@ -32,6 +35,7 @@ export interface SoakRun {
   readonly kills: number;
   /** `open` counts the inputs that had not ended when the run stopped. */
   readonly inputs: InputCounts & { readonly open: number };
+  /** Completions that the fleet reported as durable, but that are missing from its store. */
   readonly forgottenCompletions: number;
   readonly firstRefusal: string | null;
   /** The last reading, or null if the process never answered. */
@@ -114,8 +118,9 @@ class Soak {
   }
 
   /**
-   * Sends inputs, takes samples and kills the process on schedule. A restart would hide a leak, so all kills happen in the first
-   * third. The schedule pauses during a restart.
+   * Sends inputs, takes samples and kills the process, each at its scheduled time in seconds after `origin`. A restart would hide
+   * a leak, so all kills happen in the first third of the test. The schedule pauses during a restart. Returns why it stopped
+   * early, or null.
    */
   async #applyLoad(): Promise<SoakRun['stopped']> {
     const { seconds, rate, kills } = this.#options;
@@ -180,7 +185,10 @@ class Soak {
     this.#options.onSample?.(this.#samples.at(-1)!);
   }
 
-  /** Waits for the open messages while they make progress. */
+  /**
+   * Ends the test. Resends the latest inputs to check that they are deduplicated, then waits for the open messages. Gives up if
+   * nothing has progressed for `SETTLE.idleMs`, or at the time limit.
+   */
   async #settle(): Promise<void> {
     const tracker = this.#tracker;
     const began = performance.now();

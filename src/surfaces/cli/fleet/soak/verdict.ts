@@ -44,7 +44,10 @@ export function formatMeasure(measure: Trend['measure'], value: number): string 
   return measure === 'memory' ? `${(value / 1e6).toFixed(1)} MB` : String(value);
 }
 
-/** Each floor is the minimum of one quarter, so the first and the last are about three quarters of the judged inputs apart. */
+/**
+ * Describes a growing measure, with its growth per input. `floors` has its minimum in each quarter of the judged part of the run,
+ * so the first and the last value are about three quarters of the inputs apart.
+ */
 function describeGrowth({ measure, floors }: Trend, { inputs }: Growth): string {
   const perInput = totalRise(floors) / (0.75 * inputs);
   const rate = measure === 'memory' ? `${Math.round(perInput)} bytes` : perInput.toPrecision(2);

@@ -1,6 +1,7 @@
 /**
- * `skein lease`: applies another machine's halts to this one. Work here needs a lease that the other machine keeps renewing, so
- * it stops within two seconds of a halt or a lost connection.
+ * `skein lease`: applies another machine's halts to this one. That machine runs `serve`, and this one runs `follow`. Work here
+ * then needs a lease that the other machine keeps renewing, so it stops within two seconds of a halt or a lost connection. `end`
+ * stops following.
  */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -30,7 +31,8 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
     const state = unwrap(await openState(flags, surface, { create: action === 'follow' }));
     home = state.home;
   } else if (!existsSync((home = resolve(surface.cwd, home))) && action === 'serve') {
-    throw usageError(`${home} does not exist`); // leases from a directory that no one halts would give false safety
+    // A mistyped directory would never get a halt, so its leases would protect nothing.
+    throw usageError(`${home} does not exist`);
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
   if (action === 'serve' && nats !== null) {
@@ -55,7 +57,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
     const loosens = ['this machine will ignore the halts of the other machine and run without its lease'];
     const refused = await confirmRelaxation(flags, surface, loosens);
     if (refused !== null) throw new ProblemError(refused);
-    // `over` is false while the confirmations of other operators are still needed.
+    // `over` is true once following has ended. It is false while other operators still have to confirm.
     const { refusal, over } = endFollowing(home, operatorKeyPath(flags, surface));
     if (refusal !== null) {
       const problem = { kind: 'refused', what: refusal.detail, details: [], next: 'skein operators' } as const;
@@ -96,6 +98,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   return 0;
 }
 
+/** Interprets the argument of `follow`: a repository or state directory, or else a command that runs `skein lease serve`. */
 function resolveLeaseSource(
   source: string | undefined,
   { cwd }: Surface,
