@@ -1,4 +1,8 @@
-/** One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. */
+/**
+ * One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. `Surface` provides the
+ * streams, environment and signals. A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that
+ * sets the exit code. `fail` prints a problem, and `conclude` prints whatever a command returned or the problem that it threw.
+ */
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { parseFlags } from '../shared/flags.ts';
 import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
@@ -43,6 +47,7 @@ function unknownCommand(name: string): Problem {
   return { kind: 'usage', what: `unknown command "${name}"${suggestion}`, details: [], next: 'skein help --all' };
 }
 
+/** Converts the error for data that a newer version of Skein wrote. Returns null for any other error. */
 function newerFormatProblem(error: Error): Problem | null {
   const isNewer = [error, error.cause].some((one) => (one as Error | undefined)?.name === 'NewerFormatError');
   return isNewer ? { kind: 'missing', what: error.message, details: [], next: 'upgrade Skein' } : null;
@@ -65,6 +70,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException): Problem | null {
   const next = REMEDIES[code];
   if (next === undefined || path === undefined) return null;
+  // Node's message has the form `CODE: reason, syscall 'path'`. Keep only the reason.
   const why = message.slice(`${code}: `.length, message.lastIndexOf(', '));
   return { kind: 'missing', what: `${path} cannot be used: ${why}`, details: [], next };
 }

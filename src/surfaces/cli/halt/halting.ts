@@ -1,5 +1,8 @@
 /**
  * Issues the order behind `skein halt`, `reduce` and `freeze`, and reports how each host responded. Also lists the active halts.
+ *
+ * `operate` opens the deployment that the flags select, either a state directory or a cluster's database, and passes it to a
+ * callback. `clean` removes control characters from text for the terminal.
  */
 import { resolve } from 'node:path';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
@@ -22,18 +25,21 @@ const NAMES_MAX = 20; // keeps the line readable; the JSON document lists all
 export type Level = HaltReport['level'];
 
 /**
- * The path given with `--key`, or null for the state directory's own key. `SKEIN_OPERATOR_KEY` is not used, because a personal
- * key must be named each time to relax a restriction.
+ * The private key file given with `--key`, or null to use the state directory's own key. This ignores `SKEIN_OPERATOR_KEY`,
+ * because a command that relaxes a restriction may use a personal key only if the user names it explicitly.
  */
 export function operatorKeyPath(flags: Parsed, surface: Surface): string | null {
   const path = flags.text('key');
   return path === null ? null : resolve(surface.cwd, path);
 }
 
-/** The key that signs a halt. Halting needs no confirmation, so this defaults to `SKEIN_OPERATOR_KEY`. */
+/**
+ * The private key file that signs a halt. Unlike `operatorKeyPath`, this falls back to `SKEIN_OPERATOR_KEY`, because a halt only
+ * adds a restriction.
+ */
 export function haltingKeyPath(flags: Parsed, surface: Surface): string | null {
-  // `SKEIN_ON_BEHALF_OF` means that a server runs this command for a user. The personal key of the server's owner must not sign
-  // for that user, and its passphrase prompt must not delay a halt.
+  // `SKEIN_ON_BEHALF_OF` means that a server runs this command for a user. `SKEIN_OPERATOR_KEY` is then the personal key of the
+  // server's owner. That key must not sign for the user, and a prompt for its passphrase must not delay the halt.
   const defaultKey = surface.env['SKEIN_ON_BEHALF_OF'] === undefined ? surface.env['SKEIN_OPERATOR_KEY'] : undefined;
   return operatorKeyPath(flags, surface) ?? (defaultKey === undefined ? null : resolve(surface.cwd, defaultKey));
 }
@@ -55,6 +61,10 @@ export async function issueHalt(level: Level, flags: Parsed, surface: Surface): 
   });
 }
 
+/**
+ * The report for a halt that could not reach the cluster's database, and so applies only in this state directory. The usual last
+ * line, which says how to lift the halt, is replaced.
+ */
 function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style): string[] {
   return [
     style.paint('alarm', clean(`this halt holds only in ${deployment.home}: ${halt.cluster?.error}`)),
@@ -67,8 +77,11 @@ function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style):
 }
 
 /**
- * Whether the target matches nothing that runs. `unknown` is set in that case, and lists what does run. Only running programs
- * declare a label such as `venue/x`, so such a target is no mistake while nothing runs.
+ * Whether the halt's scope looks like a mistake, because it matches nothing that is running. The report then has the field
+ * `unknown`, which lists the scopes that are running.
+ *
+ * One case is not a mistake: a scope such as `venue/x` while nothing runs at all. Such a scope is a label that a program declares
+ * only while it runs, so the name cannot be checked.
  */
 export function matchesNothing({ scope, unknown }: HaltReport): boolean {
   return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
@@ -87,17 +100,23 @@ export async function listHalts(flags: Parsed, surface: Surface): Promise<Reply>
 
 export function formatHaltRow({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
   const reasonText = reason === '' ? '' : `: ${clean(reason)}`;
-  const since = at === 0 ? '' : ` since ${iso(at)}`; // a record that failed verification has no trusted time
+  const since = at === 0 ? '' : ` since ${iso(at)}`; // `at` is 0 if the halt's record failed verification
   const partialConfirmation = confirmed.length === 0 ? '' : `  (resume confirmed by ${confirmed.join(', ')})`;
   return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}${since} by ${clean(by)}${reasonText}${partialConfirmation}`;
 }
 
 /**
- * Renders a halt's report. For a cluster, `nodes` is the formatted number of nodes that were asked. In the report, `fenced`
- * counts the process groups that were killed because their host did not answer.
+ * Renders a halt's report. For a cluster, `nodes` is text such as `3 nodes`, and otherwise it is null. In the report:
+ * - `answers` has one entry per host, with what it `stopped` and what is `left` running.
+ * - `fenced` counts the process groups that were killed because their host did not answer.
+ * - `unknown` is set if the scope matched nothing, and lists the scopes that are running.
+ * - `elsewhere` lists other git working trees in which Skein runs, and which the halt does not cover.
+ * - `unreached` lists hosts and state directories that were not stopped, because they do not share this state directory.
+ * - `resumeNeeds` is how many operators, each with a different one of `roles`, must agree to lift the halt.
  */
 export function haltReportLines(report: HaltReport, style: Style, nodes: string | null = null): string[] {
   const { id, scope, level, answers, acknowledgedMs, durableMs, fenced, resumeNeeds, roles, by, unknown } = report;
+  // This placeholder id means that the order could not be written to disk, so it has no number yet.
   if (id === 'halt/pending') {
     return [
       `${style.paint('alarm', 'HALTED')} everything, although the order could not be recorded: ${clean(report.reason)}`,
@@ -147,6 +166,7 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
   if (liftedBy === null) return [...lines, '--kill is permanent: this halt cannot be lifted'];
   const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;
   const requirement = liftedBy === 'thaw' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
+  // By default a cluster has the single role `operator`, which any key may use, so there is no requirement to mention.
   const isOpen = nodes !== null && roles.join() === 'operator';
   return [...lines, `${style.paint('dim', 'to lift it:')}  ${liftCommand(report)}${isOpen ? '' : `  (requires ${requirement})`}`];
 }

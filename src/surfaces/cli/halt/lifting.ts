@@ -1,6 +1,7 @@
 /**
- * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a report, `over` means that the halt is
- * lifted, `still` lists the halts that remain, and `share` is the percentage of agents that restart first.
+ * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a `ResumeReport`, `over` means that the
+ * halt is lifted; it is false while other operators still have to confirm. `still` lists the other halts that cover the same
+ * scope. Agents restart in stages, and `share` is the percentage of them in the first stage.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,6 +19,10 @@ import { confirmRelaxation } from '../confirmation.ts';
 import { operate } from '../deployment.ts';
 import { operatorKeyPath, formatHaltRow } from './halting.ts';
 
+/**
+ * Lifts the halt `id`. On a cluster node, the id may name a halt of the cluster's database or of the node's own state directory.
+ * `operate` opens the database if there is one, and the directory is used instead if the halt turns out to be local.
+ */
 export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise<Reply> {
   const lift = async (deployment: Deployment): Promise<Reply> => {
     const request = { id, reason: flags.text('reason') ?? '', key: operatorKeyPath(flags, surface) };
@@ -31,6 +36,7 @@ export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise
   );
 }
 
+/** Returns a callback that shows what lifting the halts will do, and throws unless the user confirms. */
 export function liftConfirmation(deployment: Deployment, flags: Parsed, surface: Surface): Confirm {
   return async (halts) => {
     const lines =
@@ -42,6 +48,7 @@ export function liftConfirmation(deployment: Deployment, flags: Parsed, surface:
   };
 }
 
+/** Reports each halt as lifted or as awaiting confirmations, then the remaining halts and the command to run next. */
 export function liftedText(reports: readonly ResumeReport[], deployment: Deployment, style: Style): string[] {
   const hasRuns = deployment.kind === 'directory' && mayHaveRuns(deployment);
   const lifted = ({ id, scope, share }: ResumeReport): string => {
@@ -82,12 +89,18 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
   ];
 }
 
-/** False for a state directory that has only flows, fleets or other hosts. Those resume by themselves, and not in stages. */
+/**
+ * Whether the state directory may contain runs or a mesh, which resume in stages. False if it has only flows, fleets or other
+ * hosts, which resume by themselves and all at once.
+ */
 function mayHaveRuns({ home }: DirectoryDeployment): boolean {
   return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));
 }
 
-/** Whether the scope is part of a mesh, whose agents all resume at once. Only their programs resume in stages. */
+/**
+ * Whether the scope is a mesh or a part of one. A mesh's agents all resume at once, and only the external programs that they run
+ * resume in stages.
+ */
 function isMeshScope(scope: string): boolean {
   return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
 }

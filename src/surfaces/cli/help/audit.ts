@@ -1,4 +1,8 @@
-/** The command table's entries for verifying, replaying and recovering recorded work. */
+/**
+ * The command table's entries for verifying, replaying and recovering recorded work. Each entry is a `Command` (see
+ * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. Upper-case names that are
+ * spread into `flags` are shared sets of flags.
+ */
 import { integer } from '../../shared/flag-types.ts';
 import { HOME } from '../../shared/flags.ts';
 import { ON_CLUSTER_FLEET } from './cluster-flags.ts';

@@ -47,6 +47,7 @@ const spellings = ({ name, short }: Flag & Candidate): string[] => [`--${name}`,
 
 /** Needs neither the bash-completion package nor anything newer than bash 3.2, which macOS ships. */
 function bash(entries: readonly Entry[]): string {
+  // `valued` lists the flags that take a value, so that the script does not mistake such a value for a subcommand.
   const commandCases = entries.map(({ name, subcommands, flags }) => {
     const valued = flags.filter(({ type }) => type === 'string').flatMap(spellings);
     return `    ${name}) subcommands='${names(subcommands)}' flags='${flags.flatMap(spellings).join(' ')}' valued=' ${valued.join(' ')} ' ;;`;
@@ -120,6 +121,10 @@ if [[ $funcstack[1] == _skein ]]; then _skein "$@"; else compdef _skein skein; f
 `;
 }
 
+/**
+ * The specifications of a flag for zsh's `_arguments`, one per spelling. A leading `*` makes the flag repeatable. `=` or `+`
+ * after the name lets the value follow either in the same word or in the next.
+ */
 function zshFlag(flag: Flag & Candidate): string[] {
   const escape = (text: string): string => text.replaceAll(/[\\[\]:]/g, '\\$&');
   const action = flag.choices === undefined ? '_files' : `{compadd -- ${flag.choices.join(' ')} || _files}`;

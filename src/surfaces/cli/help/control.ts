@@ -1,4 +1,8 @@
-/** The command table's entries for stopping agents, and for controlling what agents and operators may do. */
+/**
+ * The command table's entries for stopping agents, and for controlling what agents and operators may do. Each entry is a
+ * `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag,
+ * `acceptsIn` gives the type of the value for each subcommand.
+ */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import { ON_CLUSTER } from './cluster-flags.ts';
@@ -8,6 +12,7 @@ const TARGET = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]'
 const TARGETS =
   'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in the state directory. In the home of a cluster node, or with `--store`, the order covers every node of the database, and each is listed as acknowledged or silent.';
 
+/** The flags that `halt`, `reduce` and `freeze` share. */
 const ORDER: Flags = {
   reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
   key: { ...KEY.key, default: 'SKEIN_OPERATOR_KEY, or the key of the state directory' },

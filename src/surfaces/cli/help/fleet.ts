@@ -1,4 +1,8 @@
-/** The command table's entries for running a fleet of durable agents and interacting with it. */
+/**
+ * The command table's entries for running a fleet of durable agents and interacting with it. Each entry is a `Command` (see
+ * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag, `accepts` validates
+ * and converts the value, and `showsRange` adds the allowed range to the help.
+ */
 import {
   ADDRESS,
   ATTRIBUTE,
@@ -24,6 +28,7 @@ const RUNNING_FLEET: Flags = {
   ...HOME,
 };
 
+/** The flags of `skein forget` and `skein export`, which work on one end user's data. */
 function userFlags(command: string): Flags {
   return {
     user: {
@@ -78,6 +83,7 @@ const ENV_FILE: Flags = {
   },
 };
 
+/** The flags of the long-running commands `skein up` and `skein watch`. */
 export const SERVICE: Flags = {
   listen: {
     type: 'string',

@@ -1,6 +1,9 @@
 /**
  * The flags of the mesh commands. They are separate from the command table because the commands' implementations read them too,
  * and importing the table would be a cycle.
+ *
+ * The commands address two kinds of mesh: the named members of a running fleet, and a numbered mesh, which `skein mesh up`
+ * starts. In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for single subcommands.
  */
 import {
   ANY_NOTATION,
@@ -33,6 +36,7 @@ export const CAPABILITY: Flag = {
   help: 'Only agents with this capability, such as reasoning, inference or database',
 };
 
+/** The flags that `skein broadcast`, `ask` and `delegate` share. */
 export const DELIVERY: Flags = {
   to: {
     type: 'string',
@@ -71,7 +75,8 @@ export const FLEET: Flags = {
   ...HOME,
 };
 
-// The parser checks the types of `CALL`, `ACT` and `GATHER` for every subcommand, because the other subcommands refuse these flags.
+// The flags that `skein mesh act` and `gather` share. Here and in `ACT` and `GATHER`, `accepts` need not be limited to a
+// subcommand, because every other subcommand refuses these flags.
 const CALL: Flags = {
   quorum: {
     type: 'string',
@@ -147,7 +152,8 @@ export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new 
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
 ]);
 
-// The subcommands of a numbered mesh ignore each other's flags, so each type applies to one subcommand.
+// All flags of `skein mesh`. A subcommand of a numbered mesh ignores the flags of the other such subcommands. Their types are
+// therefore given with `acceptsIn`, so that an ignored flag is not validated.
 export const MESH_FLAGS: Flags = {
   agents: {
     type: 'string',

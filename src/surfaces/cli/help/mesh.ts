@@ -1,4 +1,8 @@
-/** The command table's entries for operating a mesh. */
+/**
+ * The command table's entries for operating a mesh. Each entry is a `Command` (see `command.ts`): its help text, its flags, and a
+ * `load` function that imports its implementation. In the help, a "module" is the file given to `skein mesh up --work`, which
+ * defines what each agent does.
+ */
 import { ANY_NOTATION, custom, type FlagType, integer, oneOf, POSITIVE_NUMBER } from '../../shared/flag-types.ts';
 import type { Commands } from './command.ts';
 import { CAPABILITY, DELIVERY, FLEET, MESH_FLAGS } from './mesh-flags.ts';
@@ -12,7 +16,10 @@ const STAGES = custom('a list of capabilities', 'database,reasoning', (text) => 
   return stages.includes('') ? null : stages;
 });
 
-/** The common strategies and a command's own. An underscore may replace a hyphen. */
+/**
+ * The type of a `--strategy` flag. It accepts `STRATEGIES` and the command's `own` strategies. An underscore may replace a
+ * hyphen.
+ */
 function strategy(...own: readonly string[]): FlagType {
   return oneOf([...own, ...STRATEGIES], (text) => text.replaceAll('_', '-'));
 }

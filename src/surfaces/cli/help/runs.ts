@@ -1,4 +1,8 @@
-/** The command table's entries for starting, reviewing, landing and inspecting runs, and for setup. */
+/**
+ * The command table's entries for starting, reviewing, landing and inspecting runs, and for setup. Each entry is a `Command` (see
+ * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag, `accepts` validates
+ * the value, and `acceptsIn` replaces `accepts` for a given first argument.
+ */
 import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { ANY_NOTATION, integer, LENIENT_ADDRESS } from '../../shared/flag-types.ts';
 import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';
@@ -8,8 +12,10 @@ import { SERVICE } from './fleet.ts';
 
 const NEWEST = 'The default is the newest run.';
 
+/** The type of `--keep` and `--days` in `skein runs prune`. */
 const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
 
+/** The flags of `skein run` that `skein watch` does not accept. */
 const NOT_FOR_TICKETS = ['message', 'read-as', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
 
 export const RUNNING: Commands = {
@@ -199,7 +205,7 @@ export const RUNNING: Commands = {
     flags: {
       ...LIMITS,
       ...REMOTE,
-      listen: { ...LISTEN.listen, acceptsIn: { 'halt/': null } }, // lifting a halt ignores it
+      listen: { ...LISTEN.listen, acceptsIn: { 'halt/': null } }, // `halt/N` ignores the flag, so it is not validated
       ...FAIL_ON,
       reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
       ...KEY,
@@ -217,6 +223,7 @@ export const RUNNING: Commands = {
   },
 };
 
+/** The flags that `skein approve` and `skein reject` share. */
 const DECISION: Flags = {
   change: { type: 'string', value: 'COMMIT', help: 'The change that you reviewed; fail if the task now holds another one' },
   all: { type: 'boolean', help: 'Decide on every held change of the run' },

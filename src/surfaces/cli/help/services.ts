@@ -1,5 +1,9 @@
 /**
  * The command table's entries for memory, flows, contracts and simulation, and for the servers that other programs connect to.
+ * Each entry is a `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
+ *
+ * In a flag, `accepts` is the type that validates the value. `acceptsIn` replaces that type for a subcommand, and null there
+ * turns validation off. `custom(expected, example, parse)` defines a type whose `parse` returns null for invalid text.
  */
 import type { FaultClass } from '../../../features/simulate/index.ts';
 import {
@@ -21,6 +25,7 @@ import { HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
 import { CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
+/** The flags with which `skein mcp` and `skein a2a` select a fleet to offer to their clients. */
 const EXPOSED_FLEET = {
   fleet: { type: 'string', value: 'NAME', help: 'Let clients send messages to this running fleet' },
   store: CLUSTER['store']!,
@@ -28,7 +33,10 @@ const EXPOSED_FLEET = {
   ...HOME,
 } as const;
 
-/** The fault classes. As a record, the compiler checks them against the simulator's type, without loading the simulator. */
+/**
+ * The kinds of fault that the simulator injects. This is a record rather than a list, so that the compiler checks that it has
+ * every `FaultClass`. Importing only that type avoids loading the simulator.
+ */
 const FAULTS: Readonly<Record<FaultClass, true>> = {
   crash: true,
   disk: true,
@@ -52,7 +60,8 @@ const INCIDENTS = custom('the word none or incident indexes', '0,3', (text) =>
 
 const NINE_DIGITS = /^\d{1,9}$/;
 
-// Importing these limits would load their features at every start. A test compares them with the originals.
+// These three limits are copies of constants in the features, because importing them would load those features at every start. A
+// test compares them with the originals.
 const CONSENSUS_MS_MAX = 300_000;
 const SIMULATED_HOSTS_MAX = 32;
 const SIMULATED_AGENTS_MAX = 100_000;
@@ -288,7 +297,8 @@ export const MEMORY_AND_FLOWS: Commands = {
     ],
     subcommands: [['mesh', 'Schedule up to a million synthetic agents against a model of latency and failures']],
     flags: {
-      // Any first argument other than `mesh` is a fleet file, to which `accepts` applies.
+      // With a fleet file as the argument, the seed must be a number (`accepts`). Without an argument, or with `mesh`, it may be
+      // any word.
       seed: {
         type: 'string',
         value: 'SEED',

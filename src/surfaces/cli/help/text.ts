@@ -5,9 +5,11 @@ import { type Style, wrap } from '../../shared/terminal.ts';
 import type { Command, CommandGroup, Commands } from './command.ts';
 
 const DOCS = new URL('../../../../docs/', import.meta.url);
+/** The column at which descriptions start: in the help of one command, and (below) in the short overview. */
 const LABEL_COLUMNS = 28;
 const EVERYDAY_COLUMNS = 12;
 
+/** The short list of everyday commands that `skein help` prints. */
 export function overview(
   groups: readonly { readonly title: string; readonly names: readonly string[] }[],
   commands: Commands,
@@ -23,6 +25,7 @@ export function overview(
   ];
 }
 
+/** The list of all commands that `skein help --all` prints. */
 export function fullOverview(groups: readonly CommandGroup[], style: Style): string[] {
   const column = 4 + Math.max(...groups.flatMap(({ commands }) => Object.keys(commands).map((name) => name.length)));
   return [
@@ -84,7 +87,10 @@ export function flagLabel(name: string, { short, value }: Flag): string {
   return `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` ${value}`}`;
 }
 
-/** The range that help states, such as `1 to 64`, or several if subcommands differ. Empty unless the flag shows its range. */
+/**
+ * The allowed range of a flag's value as text, such as `1 to 64`. There are several ranges if `acceptsIn` gives subcommands their
+ * own types. Empty unless the flag sets `showsRange`.
+ */
 export function rangeNotes({ showsRange, accepts, acceptsIn = {} }: Flag): string[] {
   if (showsRange !== true) return [];
   const ranges = [[NO_SUBCOMMAND, accepts] as const, ...Object.entries(acceptsIn)].flatMap(([subcommand, type]) =>

@@ -1,7 +1,9 @@
 /**
- * Converts the decisions in a flow's ledger into the events that `skein logs` prints. Does no I/O. In a stored decision, `took`
- * is the type of the handled message, `said` lists the emitted types, and `gave_up` marks a dead letter unless `handed_back` is
- * present.
+ * Converts the decisions in a flow's ledger into the events that `skein logs` prints. Does no I/O.
+ *
+ * In a stored decision, `took` is the type of the handled message, and `said` lists the types of the emitted messages. `gave_up`
+ * means that the message failed for good. The message is then a dead letter, unless `handed_back` says that the failure was
+ * returned to its caller.
  */
 import type { RecordedDecision } from '../../../platform/host-decisions.ts';
 
@@ -34,7 +36,10 @@ export interface FlowEvent {
 
 type Body = RecordedDecision['body'];
 
-/** Returns null for the host's own decisions, and for those of a fleet's system agents unless they are failures. */
+/**
+ * Returns null for a decision that is not shown: one of kind `other` that concerns no agent, or one of Skein's built-in agents
+ * (named `skein-...`) that is not a failure.
+ */
 export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
   const [agent, message, type] = [stringOrNull(body['agent']), stringOrNull(body['message']), stringOrNull(body['took'])];
   const [event, detail] = describe(body);
@@ -46,6 +51,9 @@ export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision
   return { fleet, entry, at, event, agent, message, type, attempt: typeof attempt === 'number' ? attempt : null, detail, ...ids };
 }
 
+/**
+ * Returns the kind of event and its detail text. A decision has no type field, so its kind follows from the fields that it has.
+ */
 function describe(body: Body): readonly [FlowEvent['event'], string] {
   const { said, failed, gave_up: gaveUp, detail, wait, on, signal, cancelled, requested, approval_id: approval } = body;
   if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];

@@ -9,12 +9,17 @@ import { type ExitCode, streamStyle, type Surface, wantsJson } from '../../share
 import { clean, type Style } from '../../shared/terminal.ts';
 import { toFlowEvent, type FlowEvent } from './flow-events.ts';
 
+/** The number of ledger entries to read at once. */
 const PAGE = 2000;
 const POLL_MS = 250;
 const LAST_DEFAULT = 100;
 
 type Filter = (event: FlowEvent) => boolean;
 
+/**
+ * A ledger with a read position. Its `read(from, count)` returns the decisions in that range, and the `length` of the whole
+ * ledger.
+ */
 interface Tail extends FlowLedger {
   /** The next entry to read. */
   next: number;
@@ -79,7 +84,7 @@ function eventFilter(only: string | undefined, agents: readonly string[]): Outco
   );
 }
 
-/** Reads backwards until it has `count` events, and leaves the tail at the end of the ledger. */
+/** Returns the last `count` events that match, reading backwards page by page. Also sets `tail.next` to the end of the ledger. */
 async function lastEvents(tail: Tail, count: number, filter: Filter): Promise<readonly FlowEvent[]> {
   tail.next = (await tail.read(0, 1)).length;
   let events: readonly FlowEvent[] = [];
@@ -102,13 +107,15 @@ async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent
   const stopListening = surface.onSignal(() => ended.resolve());
   const poll = async (): Promise<void> => {
     for (const tail of tails) {
-      const end = (await tail.read(tail.next, 1)).length; // read once, so that a busy fleet cannot keep this loop running
+      // Fixed before the loop, which a busy fleet would otherwise never let end.
+      const end = (await tail.read(tail.next, 1)).length;
       for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE))
         print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));
     }
   };
   let polling: Promise<unknown> | null = null;
   const stopPolling = surface.every(POLL_MS, () => {
+    // Start a poll only if the previous one has finished.
     polling ??= poll().then(() => (polling = null), ended.reject);
   });
   // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it

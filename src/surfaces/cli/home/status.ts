@@ -8,6 +8,10 @@ import { type Cell, clean, type Style, symbol, table } from '../../shared/termin
 import { agentTable, flowTable } from '../commands/flow.ts';
 import { shardLines } from '../shards/text.ts';
 
+/**
+ * Hosts are identified by their ledger name. For a flow, that is the prefix `FLOW_HOST` followed by the flow's name. `flows`
+ * includes the fleets, and `fleets` has their names.
+ */
 export function hostsText(status: HostsStatus, style: Style): string[] {
   const { attention, flows, fleets, health, hosts } = status;
   const isStandalone = ({ ledger }: { readonly ledger: string }): boolean => owningFleet(ledger, fleets) === null;
@@ -36,6 +40,7 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
 /** Lists what needs attention. Identical reports from several hosts of one fleet are shown once. */
 export function attentionLines(attention: readonly Attention[], fleets: readonly string[], style: Style): string[] {
   if (attention.length === 0) return ['nothing needs attention'];
+  // A halt scope is written `fleet/NAME` for a plain flow too. Show it as `flow/NAME` if NAME is not a fleet.
   const named = (text: string): string =>
     text.replaceAll(
       /(?<=\s)fleet\/([^\s/:]+)(?=[\s:]|$)/g,

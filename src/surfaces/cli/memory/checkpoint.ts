@@ -27,7 +27,8 @@ export async function checkpoint(
   if (given === undefined) {
     const made = await memoryCheckpoint(options, scope);
     if (made === null) throw new ProblemError(noSuchScope);
-    // A leading hyphen would be read as a flag, and `+` decodes to the same digit.
+    // A checkpoint that starts with `-` would be mistaken for a flag when it is passed back. In base64, `+` decodes to the same
+    // value.
     const printed = made.replace(/^-/, '+');
     return print({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: printed }, () => [printed]);
   }

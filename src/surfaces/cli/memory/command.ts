@@ -1,4 +1,9 @@
-/** `skein memory`: selects one of the state directory's memories and dispatches to a subcommand. */
+/**
+ * `skein memory`: selects a memory store and dispatches to a subcommand.
+ *
+ * A state directory can hold several stores: an unnamed default one, and named ones that programs and fleets opened with a `host`
+ * option. A *target* is one such store, not yet opened, and `--host` selects one by name.
+ */
 import { type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
 import { attemptSocket } from '../../../features/run/agents/context/attempt-memory.ts';
 import {
@@ -42,6 +47,7 @@ import { transfer } from './transfer.ts';
 
 type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, print: PrintResult) => Promise<Outcome<ExitCode>>;
 
+/** The subcommands that need nothing but one open store. */
 const ACTIONS: Readonly<Record<string, Action>> = {
   conflicts,
   resolve: resolveConflict,
@@ -56,6 +62,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
+/** The subcommands that have their own branch in the dispatcher below. */
 const OTHER_ACTIONS = [
   'learn',
   'recall',
@@ -70,7 +77,7 @@ const OTHER_ACTIONS = [
   'vote',
   'agreement',
 ];
-/** These subcommands create a memory if there is none. */
+/** These subcommands create a store if there is none. */
 const CREATING_ACTIONS = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
 export async function memoryCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -86,9 +93,11 @@ export async function memoryCommand(flags: Parsed, surface: Surface): Promise<Ex
     emit(surface, json, document, lines);
     return 0;
   };
+  // If a coding agent calls this command inside its private clone, the request goes to its run over a socket.
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   if (socket !== null) return runInAttempt(socket, flags, print);
-  // `create` accepts a named directory without state, which then simply has no memories. `forget` does so only with `--all`.
+  // With `create`, a state directory that the user named need not exist yet, and then counts as having no memories. `forget`
+  // allows that only with `--all`.
   const found = unwrap(
     resolveHome(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
   );
@@ -100,6 +109,10 @@ export async function memoryCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
 }
 
+/**
+ * Runs a subcommand. Those that can span several stores (`group`, `forget`, `recall`) come first. The rest work on one chosen
+ * store.
+ */
 async function run(
   action: string,
   words: readonly string[],
@@ -110,6 +123,7 @@ async function run(
   const { surface, json, say: print } = output;
   if (action === 'group') return group(home, words, flags, print);
   const named = flags.text('host');
+  // The repository's default store also holds lessons from its runs. Add those of recent runs before using it.
   const includesRuns = named === null && flags.text('home') === null;
   if (includesRuns && action !== 'forget') await learnFromRuns(home);
   const targets = selectMemories(home, named);
@@ -128,6 +142,7 @@ async function run(
   const creates = !isMember && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
   const target = chooseMemory(home, targets, action, creates && named === null);
   const { options } = target;
+  // These commands connect to the other members of the store's consensus group.
   if (isMember) return runConsensusCommand(action, target, { words, flags, surface, say: print });
   if (action === 'rekey') await refuseIfOpen(target, action);
   if (action === 'serve') return done(await withTraceExport(surface, () => serve(options, flags)));
@@ -146,6 +161,8 @@ async function run(
   if (action === 'checkpoint') return done(await checkpoint(options, words, flags, print));
   const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
   const isUniversal = scope === null ? action !== 'share' && isFleetMemory(target) : scope === 'universal';
+  // In a consensus group, a write to the scope `universal` is only a proposal. `printWithHost` adds a note about that to the
+  // result, and names the stores that were not chosen.
   const destination = writeDestination(target, isUniversal && ['learn', 'import', 'share'].includes(action));
   const printWithHost: PrintResult = (document, lines) =>
     print({ ...document, ...destination }, (style) => [
@@ -157,7 +174,8 @@ async function run(
         ? []
         : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),
     ]);
-  // Imports into a fleet's memory default to the scope `universal`, because its agents cannot see the user's private scope.
+  // Imports into a fleet's store default to the scope `universal`, because the fleet's agents cannot see the user's private
+  // scope.
   if (action === 'import' || action === 'export') {
     const defaultScope = isFleetMemory(target) ? 'universal' : 'agent';
     const context = { words, flags, surface, say: printWithHost, agent: personAgent(options.realm), defaultScope };

@@ -1,4 +1,8 @@
-/** `skein memory conflicts | resolve`: lists contradictions and resolves them. */
+/**
+ * `skein memory conflicts | resolve`: lists contradictions between memories, and resolves them. A conflict's `sides` are the
+ * statements that contradict each other, each with a confidence from 0 to 1000. Here a *verdict* is the chosen resolution: a side
+ * by its index, a named choice such as `newest`, or a corrected text.
+ */
 import { spawnSync } from 'node:child_process';
 import { nearest } from '../../../core/kernel/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
@@ -19,6 +23,7 @@ export async function conflicts(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const only = await findScope(opened, flags.text('scope'));
+  // `--scope` also selects the scopes whose names extend it after a `/` or `|`.
   const open = (await opened.conflicts()).filter(
     ({ scope }) => only === null || scope === only || scope.startsWith(`${only}/`) || scope.startsWith(`${only}|`),
   );
@@ -54,7 +59,10 @@ export async function conflicts(
 }
 
 const NAMED_CHOICES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
-/** Words that users and scripts give in place of a valid choice. They must not be stored as the corrected text. */
+/**
+ * Words that look like an attempt to choose a side, such as `ours` or `#1`, but are not valid choices. They must not be stored as
+ * the corrected text.
+ */
 const MISTAKEN =
   /^(ours|theirs|mine|latest|newer|older|oldest|first|second|last|left|right|all|none|neither|keep|skip|null|undefined|(keep|take|side) \S+|#\d\d?|\d\d?[.),]|\[object object\])$/;
 const COMMAND_TIMEOUT_MS = 120_000;
@@ -67,7 +75,8 @@ export async function resolveConflict(
 ): Promise<Outcome<ExitCode>> {
   const [idPrefix = '', ...rest] = words;
   const text = flags.text('text');
-  // Several unquoted words form the corrected text, unless the first is a choice, after which nothing may follow.
+  // Find an argument that is not allowed. With `--text`, nothing may follow the id. Without it, nothing may follow a side number
+  // or a named choice. Any other words together form the corrected text.
   const extra =
     text === null
       ? /^\d+$/.test(rest[0] ?? '') || parseNamedChoice(rest[0] ?? '') !== undefined
@@ -93,6 +102,7 @@ export async function resolveConflict(
   const conflict = matching[0]!;
   const verdict = text === null || text.trim() === '' ? parseVerdict(rest.join(' '), conflict) : { text };
   if (typeof verdict === 'string') return usage(verdict, `skein memory resolve ${idPrefix} 1, or --text 'corrected text'`);
+  // `say` sends a request to the memory's actor and returns its answer.
   const answer = await opened.say(memory.ResolveIntent, { conflict: conflict.id, verdict });
   if (!answer.ok) return refused(answer);
   const document = { schema: 'skein.memory-resolved.v1', conflict: conflict.id, about: conflict.about, verdict };
@@ -116,7 +126,7 @@ function parseVerdict(choice: string, { sides }: memory.Conflict): memory.Verdic
 }
 
 function parseNamedChoice(word: string): (typeof NAMED_CHOICES)[number] | undefined {
-  // The question of a conflict offers capitalized choices, such as `Local`.
+  // Ignore case, because a conflict's question shows the choices capitalized, as in `Local`.
   return NAMED_CHOICES.find((each) => each === word.toLowerCase());
 }
 

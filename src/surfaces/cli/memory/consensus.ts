@@ -1,4 +1,8 @@
-/** `skein memory vote`, `agreement` and `learn --consensus`: the commands that connect to the other members of a consensus group. */
+/**
+ * `skein memory vote`, `agreement` and `learn --consensus`: the commands that connect to the other members of a consensus group.
+ * Such a group is a set of replicas that vote on each memory of the scope `universal`. `learn --consensus` proposes a memory,
+ * `agreement` waits for the outcome of a proposal, and `vote` keeps this replica running as a voter.
+ */
 import { randomUUID } from 'node:crypto';
 import { type Agreement, type MemoryAccess, openMemory, personAgent, storedGroup } from '../../../features/memory/index.ts';
 import { learnRequest } from '../../../operations/memory/learn.ts';
@@ -25,6 +29,7 @@ export async function runConsensusCommand(action: string, target: Target, contex
   if (group === null)
     return usage(`the memory in ${target.options.home} has no consensus group`, 'skein memory group paxos --member CARD ...');
   const nats = flags.text('nats') ?? surface.env['SKEIN_NATS'] ?? '';
+  // Open the store so that it reaches the other members: those in this state directory (`peers: 'machine'`), and those on NATS.
   const member: Target = { ...target, options: { ...target.options, peers: 'machine', ...(nats === '' ? {} : { nats }) } };
   if (action === 'vote') {
     if (group.protocol === 'raft' && nats === '')
@@ -33,6 +38,7 @@ export async function runConsensusCommand(action: string, target: Target, contex
   }
   const timeoutMs = flags.number('timeout');
   const wait = timeoutMs === null ? {} : { timeoutMs };
+  // For `agreement`, the id of the proposal. For `learn`, the id of the agreed memory to replace, if any.
   const id = action === 'agreement' ? (words[0] ?? '') : flags.text('replaces');
   if (id !== null && !MEMORY_ID.test(id)) return invalidMemoryId(id);
   const report = async (opened: MemoryAccess, proposal: string): Promise<Outcome<ExitCode>> =>
@@ -68,6 +74,9 @@ async function vote(target: Target, protocol: string, { surface, say: print }: C
   }
 }
 
+/**
+ * Prints a proposal's status. The exit code is 0 if it was agreed, 1 if it lost to the memory `winner`, and 4 if it is undecided.
+ */
 function printAgreement(agreement: Agreement, print: PrintResult): ExitCode {
   const { id, status, winner, detail } = agreement;
   const next = status === 'lost' ? `add --replaces ${winner} to replace it` : `skein memory agreement ${id}`;

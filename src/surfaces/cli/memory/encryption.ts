@@ -45,6 +45,7 @@ export async function encrypt(
       invited.push([read, role]);
     }
   }
+  // The id of an encrypted federation is its name, `~` and a suffix.
   const known = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
   const { id, scope } =
     known === undefined ? await opened.federateEncrypted(name) : { id: known.id, scope: `collective/${known.id}` };

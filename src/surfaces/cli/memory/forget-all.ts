@@ -9,7 +9,8 @@ import type { PrintResult } from './output.ts';
 import { openError, type Target } from './targets.ts';
 
 /**
- * Deletes nothing if one of the memories is open. With `includesRuns`, it also marks earlier runs so that they are not learned again.
+ * Deletes the memory stores `targets`, or nothing if a process has one of them open. The default store learns lessons from the
+ * repository's runs; with `includesRuns`, earlier runs are marked so that their lessons are not learned again.
  */
 export async function forgetAll(
   home: string,
@@ -24,6 +25,7 @@ export async function forgetAll(
     await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
   const hosts = targets.flatMap(({ options }) => options.host ?? []);
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
+  // If the unnamed default store was deleted, warn about the runs that used it, because their transcripts may quote it.
   const runs = hosts.length < targets.length ? runsThatUsed(home, null) : [];
   const quoting = runs.length === 0 ? {} : { runs };
   return print({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts, ...quoting }, () => [

@@ -1,6 +1,10 @@
 /**
- * `skein memory forget`: erases memories by id or by end user from every memory of the state directory, or removes another
- * agent's private scope.
+ * `skein memory forget`: erases memories, by id or by end user, from every memory store of the state directory. It can also
+ * remove the local copy of another agent's private scope. Each of `targets` is one store: the unnamed default store comes first,
+ * and the others are named by their `host` option.
+ *
+ * In an `Erasure`, `kept` is what could not be erased, `copies` counts the shared or derived copies that were erased too, and
+ * `recipients` are the agents that were given a copy. `sameText` lists separate memories with the same text, which remain.
  */
 import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
@@ -12,7 +16,10 @@ import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, tryWithMe
 import type { PrintResult } from './output.ts';
 import { refuseIfOpen, type Target } from './targets.ts';
 
-/** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may contain the text. */
+/**
+ * Erases the memories whose ids are `words`. Exits with 1 if one is not erased. A store that cannot be opened fails the command,
+ * because it may still contain the text.
+ */
 export async function forget(
   home: string,
   targets: readonly Target[],
@@ -57,7 +64,7 @@ export async function forget(
   return done(missing.length + kept.length === 0 ? 0 : 1);
 }
 
-/** Exits with 1 if anything is left. */
+/** Erases all memories of one end user. Exits with 1 if one could not be erased. */
 export async function forgetUser(targets: readonly Target[], user: string, print: PrintResult): Promise<Outcome<ExitCode>> {
   const outcomes = await Promise.all(
     targets.map((target) =>
@@ -88,8 +95,9 @@ export function notErasedLine({ id, reason, message }: KeptMemory): string {
   return clean(`not erased: ${id}: ${message}${reason === 'in-use' ? `; to erase it anyway: skein memory forget ${id}` : ''}`);
 }
 
+/** Removes this replica's copy of another agent's private scope. */
 export async function forgetScope(targets: readonly Target[], scope: string, print: PrintResult): Promise<Outcome<ExitCode>> {
-  // Change only the first memory, because a named one may belong to the agent that owns the scope.
+  // Change only the first store, because a named store may belong to the agent that owns the scope.
   const [target, ...others] = targets;
   const hosts = others.flatMap(({ options }) => options.host ?? []);
   if (target!.options.host !== undefined && hosts.length > 0) {
@@ -97,8 +105,8 @@ export async function forgetScope(targets: readonly Target[], scope: string, pri
     return usage(what, `skein memory forget --scope ${scope} --host ${target!.options.host}`);
   }
   await refuseIfOpen(target!, 'forget --scope');
-  // Open an unencrypted named memory without a passphrase. Otherwise it would be encrypted, and its own program may not have the
-  // passphrase.
+  // Open an unencrypted named store with an empty passphrase. A passphrase from the environment would encrypt the store, and the
+  // program that owns it may not know that passphrase.
   const { options, stored } = target!;
   const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
   const count = await dropScope({ ...options, ...plain }, scope);

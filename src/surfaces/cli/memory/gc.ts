@@ -9,7 +9,10 @@ import { bytes, plural } from '../../shared/terminal.ts';
 import { notErasedLine } from './forget.ts';
 import { DAY_MS, done } from './outcomes.ts';
 
-/** Copies of the erased memories are kept, because a consolidated memory must outlive the archived ones that it replaced. */
+/**
+ * Copies of the erased memories are kept (`copies: false`). A memory that consolidates several archived ones counts as their
+ * copy, and must outlive them.
+ */
 export async function gc(
   opened: MemoryAccess,
   _words: readonly string[],

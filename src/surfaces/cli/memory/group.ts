@@ -1,6 +1,7 @@
 /**
- * `skein memory group`: configures memories as members of a consensus group. A member is named by its card (a replica's public
- * identity) or by a local host name.
+ * `skein memory group`: configures memory stores as members of a consensus group, which votes on the memories of the scope
+ * `universal`. A member is given by its card (a replica's public identity), or by the host name of a store in this state
+ * directory.
  */
 import {
   type ConsensusGroup,
@@ -23,7 +24,7 @@ const PROTOCOLS: readonly ConsensusGroup['protocol'][] = ['raft', 'paxos', 'pbft
 const HOST_NAME = /^\w[\w.-]{0,31}$/;
 const EXAMPLE = 'skein memory group paxos --member CARD --member CARD --member CARD';
 
-/** Every listed memory of this state directory joins the group. A memory that is listed by host name is created if necessary. */
+/** Every listed store of this state directory joins the group. A store that is listed by host name is created if necessary. */
 export async function group(
   home: string,
   [word]: readonly string[],
@@ -51,6 +52,8 @@ export async function group(
   const members: string[] = [];
   const local: Target[] = [];
   /* oxlint-disable no-await-in-loop -- one memory is open at a time */
+  // Collect every member's card in `members`, and the members that are stored here in `local`. A card belongs to a local store if
+  // the store's folder is named after the card's host.
   for (const each of given) {
     const card = readCard(each);
     const target =
@@ -64,6 +67,7 @@ export async function group(
   if (local.length === 0)
     return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
   const consensus = { protocol, members, ...(requestedQuorum === null ? {} : { quorum: requestedQuorum }) };
+  // Opening a store with `consensus` saves the group in it. `brief` tells other processes that the store will soon be closed.
   for (const target of local) await (await openMemory({ ...memoryOpenOptions(target), consensus, brief: true })).close();
   /* oxlint-enable no-await-in-loop */
   const { quorum } = storedGroup(local[0]!.options)!;
@@ -75,7 +79,7 @@ export async function group(
   );
 }
 
-/** The options for opening a memory. An unencrypted named memory gets no passphrase, which would encrypt it. */
+/** The options for opening a store. An unencrypted named store gets an empty passphrase, because a real one would encrypt it. */
 export function memoryOpenOptions({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

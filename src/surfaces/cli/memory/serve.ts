@@ -42,7 +42,10 @@ export async function withTraceExport(surface: Surface, run: () => Promise<ExitC
   }
 }
 
-/** Adds a scope that `--scope` gives by its full name to the scopes that are shared, regardless of the peer's identity. */
+/**
+ * `shared` returns the scopes to offer to a given peer. If `--scope` is a full scope name, which contains a `/`, the returned
+ * function also offers that scope, whoever the peer is.
+ */
 export function withNamedScope(shared: Sharing, scope: string | null): Sharing {
   if (scope?.includes('/') !== true) return shared;
   return (peer) => {

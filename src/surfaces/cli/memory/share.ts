@@ -9,6 +9,10 @@ import type { PrintResult } from './output.ts';
 import { beside, clean, symbol } from '../../shared/terminal.ts';
 import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, refused } from './outcomes.ts';
 
+/**
+ * With `--scope`, copies a memory into that scope (`PromoteIntent`). With `--with`, offers a copy to another agent
+ * (`ShareIntent`), who has to accept it. `opened.say` sends such a request to the memory's actor.
+ */
 export async function share(
   opened: MemoryAccess,
   words: readonly string[],
@@ -71,6 +75,7 @@ export async function accept(
   const percent = Number(flags.text('confidence') ?? 100);
   if (!(percent >= 0 && percent <= 100))
     return usage('--confidence must be from 0 to 100', 'skein memory accept 1 --confidence 80');
+  // The memory keeps confidence from 0 to 1000.
   await opened.accept(offer, Math.round(percent * 10));
   const { share: id, from } = offer;
   return done(

@@ -72,6 +72,10 @@ export async function stats(
   );
 }
 
+/**
+ * Lists each scope with its size and the peers that hold it too. A scope that is not `readable` is encrypted, and this replica
+ * only relays it.
+ */
 export async function scopes(
   opened: MemoryAccess,
   _words: readonly string[],

@@ -9,8 +9,9 @@ import { usage } from '../../shared/flags.ts';
 import type { Target } from './targets.ts';
 
 /**
- * Finds the peer memory in a directory. `isNew` means that the sync will create it, which is allowed only in a git clone, a
- * `.skein` or an empty directory.
+ * Finds the memory store to sync with in `directory`, which may be a project or a state directory. `own` is the local store.
+ * `isNew` means that the sync will create the peer's store, which is allowed only in a git clone, a `.skein` or an empty
+ * directory.
  */
 export function findSyncPeer(
   directory: string,
@@ -43,7 +44,10 @@ export function findSyncPeer(
   return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory sync ${shellWord(serve)}`);
 }
 
-/** An unencrypted named memory gets no passphrase. That would encrypt it, and its own program may not have the passphrase. */
+/**
+ * An unencrypted named store gets an empty passphrase. A real one would encrypt the store, and the program that owns it may not
+ * know that passphrase.
+ */
 function openOptions({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -1,4 +1,8 @@
-/** `skein memory sync`: exchanges operations with another replica. */
+/**
+ * `skein memory sync`: exchanges operations with another replica. The peer is either a directory, which this process then serves
+ * itself, or a shell command that runs `skein memory serve`. In `syncOverStream`, the side that `asks` drives the sync, and the
+ * side that `serves` answers.
+ */
 import { spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -41,21 +45,25 @@ export async function sync(
   if (local?.ok === false) throw new ProblemError(local.problem);
   const created = local?.value.isNew === true ? local.value.options.home : null;
   const scope = flags.text('scope');
+  // A `Sharing` is a function that returns the scopes to offer to a given peer. Its result's `only` limits the sync to those
+  // scopes.
   const shared = sharing(options);
-  // Matches a short scope name: `universal`, `agent`, or the name under which a shared scope was created.
+  // Whether a full scope name matches a short `--scope`: `universal`, `agent`, or the name under which a shared scope was
+  // created. A shared scope's full name is `collective/NAME~SUFFIX`.
   const matchesScope = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
   const wanted: Sharing =
     scope === null || scope.includes('/')
       ? withNamedScope(shared, scope)
       : (peer) => {
           const all = shared(peer);
-          // Request it even if this replica has nothing in it yet.
+          // Request `universal` even if this replica has no memory in that scope yet.
           const universal = scope === 'universal' && !all.only ? [scope] : [];
           return { ...all, scopes: [...new Set([...universal, ...all.scopes.filter(matchesScope)])], only: true };
         };
   const hook = flags.text('on-conflict');
   let peerStderr = '';
   let resolvedCount = 0;
+  // After the transfer, pass each conflict to the `--on-conflict` command. Returning true has the resolutions synced too.
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = resolvedCount;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
@@ -133,5 +141,6 @@ export async function sync(
       ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
     ],
   );
+  // A scope's `detail` is its error message, and is empty on success.
   return results.every(({ detail }) => detail === '') ? 0 : 1;
 }

@@ -1,4 +1,7 @@
-/** Refuses the commands that need a memory's files to themselves while a program has it open. */
+/**
+ * Some commands need exclusive access to a memory's files. These helpers refuse such a command while another program has the
+ * memory open.
+ */
 import { join } from 'node:path';
 import { MemoryRefused, type MemoryTarget as Target } from '../../../features/memory/index.ts';
 import { isServed } from '../../../operations/memory/targets.ts';

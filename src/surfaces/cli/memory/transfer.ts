@@ -17,7 +17,7 @@ export interface Transfer {
   readonly say: PrintResult;
   /** The address of the user, on whose behalf the memories are read and written. */
   readonly agent: string;
-  /** The scope of imported entries that name none. */
+  /** The scope for imported entries that do not specify one. */
   readonly defaultScope: string;
 }
 
@@ -68,7 +68,7 @@ async function exportFile(opened: MemoryAccess, given: Transfer, format: Format)
     overwrite: flags.on('force'),
     ...(scope === null ? {} : { scopes: [scope] }),
   };
-  // A memory's text can contain escape sequences.
+  // On a terminal, remove control characters, because a memory's text can contain escape sequences.
   const writeOutput = (text: string): void =>
     surface.stdout.write(surface.stdout.isTTY ? text.split('\n').map(clean).join('\n') : text);
   const result = await exportMemories(opened, agent, file === '-' ? writeOutput : resolveUserPath(surface, file), options);

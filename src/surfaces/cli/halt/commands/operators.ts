@@ -1,4 +1,7 @@
-/** `skein operators`: shows and changes the keys that may halt, and how many operators must agree to lift a halt. */
+/**
+ * `skein operators`: shows and changes the operators, who are the holders of the keys that may halt, and how many of them must
+ * agree to lift a halt. Each key has a role, such as `risk`, and the operators who agree must have different roles.
+ */
 import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
@@ -21,7 +24,7 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
     const [path] = words;
     if (path === undefined)
       throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
-    // Needs no deployment, so it works on the operator's own machine.
+    // Creating or reading a key file needs no deployment, so this subcommand works on the operator's own machine.
     const { operatorKey } = await import('../../../../platform/index.ts');
     const publicKey = unwrap(operatorKey(resolve(surface.cwd, path)));
     return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
@@ -33,12 +36,18 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
     action === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
   ).catch((error: unknown) => {
+    // If the error advises repeating the command with `--key`, replace that advice with the full command line to copy.
     if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
     throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });
   });
   return { document: { schema: 'skein.operators.v1', ...report }, text: (style) => reportText(report, style) };
 }
 
+/**
+ * Lists the operators and the rule for lifting a halt. The role `HALTS_ONLY` may halt but does not count towards lifting.
+ * `ANY_KEY` is a wildcard that only clusters use. `you` marks the caller's key, and `waiting` is a change of operators that needs
+ * more confirmations.
+ */
 function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsReport, style: Style): string[] {
   const withRole = operators.filter(({ role }) => role !== HALTS_ONLY);
   const named = operators.map(({ role, ...rest }) => ({ ...rest, name: role === HALTS_ONLY ? 'halts only' : role }));
