@@ -28,7 +28,9 @@ function terminal(stream: NodeJS.WriteStream): Terminal {
   };
 }
 
-/** The `Surface` of this process. `openFleet` replaces the default way of opening a repository's runs. */
+/**
+ * The `Surface` of this process. Despite its name, `openFleet` opens the runs of a repository; pass it to replace the default.
+ */
 export function processSurface(openFleet?: OpenFleet): Surface {
   const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string };
   return {
@@ -58,7 +60,8 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     },
     onSignal: (listener) => {
       for (const signal of STOP_SIGNALS) process.on(signal, listener);
-      // Removal is deferred until `start` has installed its own listeners, so that a signal cannot kill the process in between.
+      // Remove the listener only on the next turn of the event loop. By then `start` has installed its own listeners, so there is
+      // no moment in which a signal has no listener and kills the process.
       return () =>
         void setImmediate(() => {
           for (const signal of STOP_SIGNALS) process.off(signal, listener);
@@ -69,7 +72,8 @@ export function processSurface(openFleet?: OpenFleet): Surface {
 
 /** Runs the command in `process.argv`, and exits the process with its code. */
 export async function start(openFleet?: OpenFleet): Promise<void> {
-  // A program that passes its own `openFleet` has already done work that a restart would repeat.
+  // The long-running `skein watch` restarts itself with allocator settings that use less memory. Skip that for a program that
+  // passes its own `openFleet`, because it has already done work that a restart would repeat.
   if (process.argv[2] === 'watch' && openFleet === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
   const surface = processSurface(openFleet);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))

@@ -16,6 +16,7 @@ export function limitYoungGeneration(): void {
   let isFull = false;
   setInterval(() => {
     const bytes = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0;
+    // Change the flag only when the size has crossed the limit. A growth factor of 1 stops growth, and 2 is V8's default.
     if (isFull === bytes >= BYTES_MAX) return;
     isFull = !isFull; // it shrinks while the run is idle, and may then grow again
     setFlagsFromString(`--semi-space-growth-factor=${isFull ? 1 : 2}`);

@@ -34,6 +34,8 @@ export function findSyncPeer(
   }
   const fleets = targets.filter(isFleetMemory);
   const isSelf = ({ options }: Target): boolean => options.home === own.home && options.host === own.host;
+  // Prefer the store with the same host name as the local one, then the unnamed default store, then the only fleet's store, and
+  // finally the only store.
   const target =
     targets.find((one) => one.options.host === own.host && !isSelf(one)) ??
     targets.find(({ options }) => options.host === undefined) ??

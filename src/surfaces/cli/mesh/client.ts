@@ -1,6 +1,9 @@
 /**
- * The client that the commands for a numbered mesh share. It sends a request over the running mesh's control socket and prints
- * the answer, whose `says` field holds the lines of text.
+ * The client that the commands for a numbered mesh share. A numbered mesh is the single process of numbered agents that
+ * `skein mesh up` starts; the other kind of mesh consists of a fleet's named members (`members.ts`).
+ *
+ * `callMesh` sends one request over the mesh's command socket. In the reply, `says` holds the lines of text to print, and `jobs`
+ * lists work that continues in the background and can be polled.
  */
 import {
   callMesh,
@@ -26,6 +29,7 @@ type Members = typeof import('./members.ts');
 
 /** Commands whose plan is shown before they are carried out. */
 const PLANNED_COMMANDS = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
+/** Commands that loosen a restriction, and so need the user's confirmation. */
 const RELAXING_COMMANDS = new Set(['thaw', 'add', 'include']);
 
 const FOLLOW_MS = 500;
@@ -70,9 +74,11 @@ export async function askAgents(request: MeshCommandRequest, flags: Parsed, surf
 }
 
 /**
- * Loads the commands for a fleet's members if they apply: a flag names a fleet, or a fleet runs and no numbered mesh does.
- * Otherwise returns null. `isMember` means that the argument cannot be a target of a numbered mesh, so a running fleet takes
- * precedence.
+ * Decides which kind of mesh a command addresses. Returns the module `members.ts` for a fleet's members, or null for a numbered
+ * mesh. A fleet is meant if `--fleet` or `--store` is given, or if a fleet runs and no numbered mesh does.
+ *
+ * `isMember` says that the command's argument can only be a member's name. A running fleet is then chosen even if a numbered mesh
+ * runs too.
  */
 export async function memberCommandsIfFleet(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
   const isNamed = flags.text('fleet') !== null || flags.text('store') !== null;
@@ -162,6 +168,8 @@ async function followJobs(
         return printAnswer(command, all, json, surface);
       }
       if (isTerminal) painter.paint([], meshLines(all, style));
+      // A reply's `jobs` are the jobs to poll next: the same job while it runs, or its next stage. A finished job has none, and
+      // stays in the list so that its final output is still shown.
       const next = answers.flatMap((answer, i) => answer.jobs ?? [jobs[i]!]);
       // Keep the output of a finished stage above that of the next.
       for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) past.push(...says);
@@ -177,7 +185,7 @@ async function followJobs(
   }
 }
 
-/** Resolves after one tick of the surface's clock. */
+/** Resolves after `ms` milliseconds of the surface's clock. The value only lets a `Promise.race` tell which promise won. */
 export function delay(surface: Surface, ms: number): Promise<'look'> {
   return new Promise((resolve) => {
     const stop = surface.every(ms, () => {

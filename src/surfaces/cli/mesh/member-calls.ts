@@ -1,4 +1,11 @@
-/** `skein mesh act` and `skein mesh gather`: one action or one request for the members of a running fleet. */
+/**
+ * `skein mesh act` and `skein mesh gather`, which address the members of a running fleet.
+ *
+ * `act` has the members prepare an action and commit it at a common target time T. With `--strategy` it runs as a cascade, which
+ * has one such action per phase. `gather` asks the members and collects answers until it has a quorum.
+ *
+ * The exit code is 0 on success, 3 if a halt, a policy, a budget or the state of the mesh prevented it, and otherwise 1.
+ */
 import { randomUUID } from 'node:crypto';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
@@ -15,8 +22,9 @@ import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
 
 const SHOWN_MAX = 10;
-/** Matches the reasons that the fleet gives for a member that a halt, a policy or a budget stopped. These cause exit code 3. */
+/** Matches the reason given for a single member that a halt, a policy or a budget stopped. */
 const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
+/** Matches the reason given when the mesh refuses the whole action, because of its degraded mode or its circuit breaker. */
 const REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
 
 interface Call<Options> {
@@ -33,6 +41,7 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const method = options.strategy === undefined ? 'actByType' : 'cascadeByType';
     const mesh = createMeshClient(connection);
     const result = await mesh[method](type, data, { ...options, idempotencyKey }).catch((error: unknown) => {
+      // After Ctrl-C or a closed connection, the outcome is unknown. Null marks that case.
       const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
       if (isLost) return null;
       if (error instanceof SkeinError && error.code === 'no-members') throw new ProblemError(noMember(error.message));
@@ -68,7 +77,7 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const method = gatherThrough(connection);
     try {
       const running = method(type, data, options);
-      running.catch(() => {}); // the loop throws the same error
+      running.catch(() => {}); // avoids an unhandled rejection; the loop below throws the same error
       for await (const outcome of running) {
         const line = json && !surface.stderr.isTTY ? JSON.stringify({ schema: 'skein.mesh-reply.v1', ...outcome }) : null;
         (json ? surface.stderr : surface.stdout).write(`${line ?? replyLine(outcome)}\n`);
@@ -88,7 +97,10 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
 }
 
-/** Reads the arguments, finds the fleet and the contract, and turns Ctrl-C into the call's signal. */
+/**
+ * The common part of both commands. Reads the contract and data arguments, connects to the fleet, resolves a short contract name
+ * to its full type, and calls `run` with an abort signal that Ctrl-C triggers.
+ */
 async function withCall<Options>(
   command: 'act' | 'gather',
   options: Options,
@@ -142,6 +154,10 @@ function cascadeLines({ phases, skipped, overBudget }: CascadeResult, style: Sty
   ];
 }
 
+/**
+ * Renders the totals, and the members that did not commit on time. `insideWindow` counts the members that committed within
+ * `windowMs` of T, and `uncertain` those of them whose clocks are too imprecise to prove it.
+ */
 function actLines({ decision, reason, at, windowMs, counts, members, unreachable }: ActResult, style: Style): string[] {
   const { invited, committed, insideWindow, uncertain } = counts;
   const head = decision === 'commit' ? `commit at ${new Date(at!).toISOString()}` : `abort (${clean(reason)})`;

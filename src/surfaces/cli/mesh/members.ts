@@ -1,4 +1,8 @@
-/** `skein mesh members` and `skein heal MEMBER`: the named members of a running fleet. */
+/**
+ * `skein mesh members`, and `skein heal`, `mesh freeze` and `mesh thaw` for the named members of a running fleet. A *quarantined*
+ * member is not invited to actions or gathers until it is *healed*. Each cluster and sector of members also has a circuit
+ * breaker, which healing resets.
+ */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
@@ -15,7 +19,7 @@ type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
 const ROWS_MAX = 50;
 
-/** Whether a cluster is named, or a fleet runs in the state directory. */
+/** Whether `SKEIN_STORE` names a cluster's database, or a fleet runs in the state directory. */
 export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean> {
   if ((surface.env['SKEIN_STORE'] ?? '') !== '') return true;
   const home = resolveHome(flags, surface);
@@ -49,6 +53,7 @@ export function changeMembers(
       [each.name, each.cluster, each.sector].includes(name) ||
       ['.', '@'].some((mark) => each.kind === 'agent' && each.name.startsWith(name + mark));
     const selected = all.filter(isSelected);
+    // Quarantined members that are not connected are missing from `all`, but can be healed too.
     const absent = (change === 'heal' ? sectors : []).flatMap(
       (sector) => sector.absent?.filter((each) => name === undefined || name === each || name === sector.name) ?? [],
     );
@@ -66,6 +71,7 @@ export function changeMembers(
       ]);
       return 0;
     }
+    // The number of selected clusters whose circuit breaker is not closed.
     const tripped = new Set(selected.filter(({ breaker = 'closed' }) => breaker !== 'closed').map(({ cluster }) => cluster)).size;
     const healed = dryRun ? [...quarantined, ...absent] : await mesh.heal(name === undefined ? undefined : [name]);
     const none = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;

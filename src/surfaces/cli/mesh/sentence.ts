@@ -18,7 +18,8 @@ export async function sendSentence(flags: Parsed, surface: Surface): Promise<Exi
   const model = await modelNamed(name, place);
   const request = model.ok ? await translateSentence(text, model.value, surface) : model;
   if (request.ok) return askMesh(request.value, flags, surface);
-  await callMesh(place, { verb: 'say', calls: [] }); // drops the pending plan, as any refused sentence does
+  // An empty request cancels the plan that awaits "do it", as any refused sentence does.
+  await callMesh(place, { verb: 'say', calls: [] });
   throw new ProblemError(request.problem);
 }
 

@@ -1,7 +1,9 @@
 /**
- * Renders the live view of `skein top`. `meshFrame` is the part that is redrawn: a cell per sector, the operations under way and
- * the longest-running work (`inHand`). `meshNews` lists the events since the previous snapshot, which stay on screen. Healthy
- * parts are dim. Does no I/O.
+ * Renders the live view of `skein top` from snapshots of the mesh (`MeshTop`). `meshFrame` is the part that is redrawn, and
+ * `meshNews` lists the events since the previous snapshot, which stay on screen. Healthy parts are dim. Does no I/O.
+ *
+ * In a snapshot, `underWay` lists the operations that have not finished, `inHand` the agents' work in progress, longest first,
+ * and `asked` the jobs that wait for a person. `symbol` names glyphs after the task states of a run; they are only shapes here.
  */
 import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
 import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
@@ -9,6 +11,7 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const CELLS_MAX = 300;
 const ROWS_MAX = 6;
+/** A sector's health is in thousandths. It is drawn as healthy from 950, as down below 500, and as degraded in between. */
 const HEALTHY_PERMILLE = 950;
 const DOWN_PERMILLE = 500;
 /** With fewer agents than this, the median lateness is not shown. */
@@ -64,6 +67,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
       { text: symbol(style, 'working'), tone: 'dim' },
       { text: `agent ${agent}` },
       { text: clean(text), tone: 'dim' },
+      // The default descriptions start with "its". Show only a cause that the agent's own code named.
       { text: waitingOn.startsWith('its ') ? '' : `waiting for ${clean(waitingOn)}` },
       { text: formatDuration(sinceMs), tone: 'dim' },
     ]);
@@ -101,7 +105,10 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
   return news;
 }
 
-/** Summarizes the last operation. `told` counts the agents that it addressed, and `inWindow` those that acted on time. */
+/**
+ * Summarizes the last operation. `told` counts the agents that it addressed, and `inWindow` those that acted on time. If `timed`
+ * is false, it had no target time, and `inWindow` counts the agents that completed it.
+ */
 function formatLastOperation({ verb, text, told, inWindow, windowMs, lateMs, timed }: NonNullable<MeshTop['last']>): string {
   const label = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
   const median = lateMs === null || told < MEDIAN_AGENTS_MIN ? '' : `, median ${lateMs.toFixed(1)} ms after T`;

@@ -1,7 +1,6 @@
 /**
- * Compares two runs, or the agents of one run, for `skein compare`: the changes that were submitted (`saidDone`) against those
- * that were verified, with time and cost. If the runs differ in their tasks, base or checks, it reports that and compares only
- * the tasks in common. Does no I/O.
+ * Compares two runs, or the agents of one run, for `skein compare`. Each run or agent is one *side* of the comparison. If the
+ * runs differ in their tasks, base or checks, it reports that and compares only the tasks in common. Does no I/O.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
@@ -10,10 +9,14 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 
 type Task = RunSummary['tasks'][number];
 type Attempt = Task['attempts'][number];
+/**
+ * The totals of one side. `saidDone` counts the changes that agents submitted as done, `refused` the attempts that were rejected
+ * or failed, and `outscored` the valid changes that lost to a better competing change.
+ */
 type Figures = Comparison['totals'][number];
 
 const NAMED_MAX = 8; // task ids to list; the rest are counted
-const SIDES_ACROSS = 4; // more columns than this do not fit beside a task
+const SIDES_ACROSS = 4; // with more sides than this, the table by task is too wide and is left out
 
 /** The outcomes of an attempt whose agent exited normally and submitted a change. */
 const SUBMITTED_OUTCOMES: ReadonlySet<Attempt['outcome']> = new Set([
@@ -52,7 +55,7 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   return buildComparison(sides, differences, rows);
 }
 
-/** Compares the agents of one run by their own attempts. A task that an agent did not attempt does not count for it. */
+/** Compares the agents of one run by their own attempts. Each agent's totals cover only the tasks that it attempted. */
 export function compareAgents(run: RunSummary): Comparison {
   const attempts = run.tasks.flatMap((task) => task.attempts);
   const landed = (name: string): number =>
@@ -173,6 +176,7 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   ].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
     const { landed, refused, attempts, saidDone, verified, outscored, workMs, cost } = totals[i]!;
+    // Highlight a side that submitted changes which neither landed nor lost to a competitor.
     const verifiedTone: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
     return [
       { text: clean(label), tone: 'strong' },

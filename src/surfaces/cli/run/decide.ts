@@ -1,6 +1,7 @@
 /**
- * The implementation of `skein approve` and `skein reject`: selects the held changes or waiting messages, records the decision
- * and reports the result.
+ * The implementation of `skein approve` and `skein reject`. They decide on two kinds of thing: the changes of a run that are held
+ * for review, and the messages of a fleet that wait for approval. This file selects what is meant, and handles the changes;
+ * `decideMessages` handles the messages. `Fleet` is the older name of the type `Runs`.
  */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
@@ -22,6 +23,7 @@ import { clean, type Style, wrap } from '../../shared/terminal.ts';
 /** Exits with 0 once every rejection is recorded, or every approved change has landed. */
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
+    // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
     const messages = await waitingMessages(deployment, flags.words, false);
     if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0))
       return decideMessages(decision, messages!, flags, surface);
@@ -58,6 +60,7 @@ async function decideChanges(
   if (ids.length > 1 && flags.text('change') !== null)
     throw failure('usage', '--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`);
   let { view } = found.value;
+  // What the run added to the repository's memory while it carried out each decision.
   const sessions: NonNullable<RunView['memory']>[] = [];
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
@@ -107,6 +110,10 @@ async function refreshSummary(fleet: Fleet, view: RunView, surface: Surface): Pr
   return summary;
 }
 
+/**
+ * Suggests what to do next: first answer and review, then resume the run if tasks can continue, and otherwise land it. A task in
+ * the state `open` was given up until the run is resumed.
+ */
 function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
   const has = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));

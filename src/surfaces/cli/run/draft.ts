@@ -45,6 +45,10 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   return exit;
 }
 
+/**
+ * Renders the drafted tasks, or the problem. After a failure, `draft.kept` is the file that holds the last draft. `cost.unknown`
+ * is nonzero if some of the cost was not reported.
+ */
 function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Style): string[] {
   const { problem, tasks, cost } = draft;
   const displayPath = (path: string): string => oneLine(shellWord(relative(cwd, path)));

@@ -13,7 +13,10 @@ import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.t
 
 const RECENT_RUNS_MAX = 5; // recent runs to search for measured check durations
 
-/** Simulates the run. Returns null if it has an agent for its tasks, no tasks, or too many to simulate. */
+/**
+ * Simulates the run. Returns null if it has no tasks, too many to simulate, or an agent that may work on any task
+ * (`only === null`).
+ */
 export async function estimateRun({ fleet, prepared, file }: PreparedRun): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
@@ -38,6 +41,7 @@ async function recentCheckDurations(fleet: PreparedRun['fleet']): Promise<Record
   return {};
 }
 
+/** Copies the result into its JSON form, in which a missing price or cost is `unknown`. */
 function estimateDocument({ model, cost, ...rest }: Rehearsal): RehearsalDocument {
   const { makespanMs, attempts, wouldLand, wouldLandInTime, gate, byAgents } = rest;
   return {
@@ -61,12 +65,20 @@ export async function failWithEstimate(ready: PreparedRun, problem: Problem, sur
   return fail(surface, json, problem, { rehearsal });
 }
 
-/** Reports a run that could not be prepared. If only its agents are missing, the report includes an estimate. */
+/**
+ * Reports a run that could not be prepared. If a prerequisite is missing, the run is prepared again without its agents. If that
+ * works, only the agents were missing, and the report includes an estimate.
+ */
 export async function failUnprepared(flags: Parsed, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
   const ready = problem.kind === 'missing' ? await prepareRunFromFlags(flags, surface, true) : null;
   return ready?.ok === true ? failWithEstimate(ready.value, problem, surface, json) : fail(surface, json, problem);
 }
 
+/**
+ * Renders the estimate. `makespanMs` is the duration of the whole run, and `byAgents` its median for each number of concurrent
+ * agents. `agentsThatPay` is the largest number of agents that is still useful. `model` holds the assumptions, and `gate`
+ * describes the checks that one landing must pass.
+ */
 export function estimateLines(rehearsal: RehearsalDocument, style: Style): string[] {
   const { model, gate, tasks, makespanMs, attempts, wouldLand, wouldLandInTime, cost, byAgents } = rehearsal;
   const percent = (share: number): string => `${Math.round(share * 100)} %`;

@@ -1,6 +1,6 @@
 /**
- * Converts the difference between two committed views of a run into JSON events, which go to stderr when it is not a terminal. An
- * attempt is identified by its task and its `fence` number. A probe is a search for work, such as lint findings.
+ * Converts the difference between two committed states of a run (`RunView`) into JSON events, which go to stderr when it is not a
+ * terminal. An attempt is identified by its task and its `fence`, a number that increases with each attempt.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
@@ -9,6 +9,7 @@ import type { AgentStep } from '../../shared/agent-activity.ts';
 import type { RunEvent } from '../../shared/schema.ts';
 import { maxAttemptCount, findingDocument, iso, verdictDocument } from '../../shared/summary.ts';
 
+/** Removes the fields that `eventWriter` adds, separately from each member of a union. */
 type Distributed<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
 export type EventBody = Distributed<RunEvent>;
 
@@ -41,7 +42,10 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
     : { type: 'finding', probe: news.probe, finding: findingDocument(news.finding) };
 }
 
-/** Merges the agents' steps into `events`, each after the start of its attempt and before any other event about it. */
+/**
+ * Merges the agents' steps, such as tool calls, into `events`. If an attempt starts in `events`, its steps directly follow its
+ * `attempt-started` event. The steps of attempts that started earlier come before all events.
+ */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
   const attemptKey = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
   const after = new Map(
@@ -61,6 +65,10 @@ export function newAlerts(before: RunView['run'] | undefined, after: RunView['ru
   return (after.alerts ?? []).filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`)).toReversed();
 }
 
+/**
+ * The events that lead from `before` to `after`, in this order: baseline, phase, alerts, probes, and each changed task with its
+ * attempts. `before` is null on the first call.
+ */
 export function eventsBetween(before: RunView | null, after: RunView): EventBody[] {
   const events: EventBody[] = [];
   const previous = before?.run;
@@ -123,6 +131,6 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
       });
     }
   }
-  if (ended) pushPhaseEvent(); // the final phase is always the session's last event, even if one commit held all of them
+  if (ended) pushPhaseEvent(); // a final phase goes last, so that no event follows the end of the run
   return events;
 }

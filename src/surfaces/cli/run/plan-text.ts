@@ -10,6 +10,11 @@ import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, tabl
 import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
+/**
+ * Renders the full plan. Each limit is followed by where its setting came `from`, unless it is a default. `limits.each` applies
+ * to each attempt, and `limits.all` to the whole run. A probe's `says` describes what it looks for, and `plan.swarm.why` explains
+ * whether parallel agents pay off.
+ */
 export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {
   const { spec, plan } = prepared;
   const lines: string[] = [];
@@ -91,7 +96,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
 
   addHeading('commands', prepared.commands.length === 0 ? 'none' : 'everything that the run would start');
-  // Commands are never truncated, because the user must be able to review all of each.
+  // Commands are never truncated, because the user must be able to review each one in full.
   const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
   for (const command of prepared.commands) {
     const name = clean(command.name) === clean(command.command) ? '' : style.paint('dim', `${clean(command.name)}: `);
@@ -148,6 +153,7 @@ export function preamble(prepared: Prepared, style: Style): string[] {
   return [...wrap(style, text, 0), ...prepared.notes.flatMap((note) => wrap(style, `note: ${clean(note)}`, 0))];
 }
 
+/** The resource limits to show, each as its field, its label and a formatter. */
 const AMOUNTS = [
   ['tokens', 'tokens', (value: number) => `${Math.round(value / 1e5) / 10} M`],
   ['memory', 'memory', bytes],
@@ -167,8 +173,8 @@ function formatAgentLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowan
 }
 
 /**
- * Formats the run's budget, or returns null if it has none. The default budget counts only the costs that agents report, whereas
- * an explicit one rejects agents that report none.
+ * Formats the run's budget, or returns null if it has none. An explicit budget (`costMax`) rejects agents that report no cost.
+ * The default budget (`all.cost`) allows them, and counts only the costs that are reported.
  */
 function formatBudget({ costMax, all }: work.Limits): string | null {
   if (costMax !== null) return money(costMax);

@@ -1,6 +1,9 @@
 /**
  * The live terminal display of a run. `frame` renders the current state, `newsBetween` the events that stay on screen, and
  * `Painter` redraws the frame at the bottom of the terminal. Normal progress is dim, so that rejections and conflicts stand out.
+ *
+ * Some stored names differ from the words shown: a task that is `open` was given up ("not done"), and an attempt that is
+ * `refused` was rejected. A probe's `says` describes what it looks for, and an attempt's `said` is the agent's last message.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
@@ -26,6 +29,10 @@ export interface Details {
   readonly linesMax: number;
 }
 
+/**
+ * Renders the headline, the running checks and probes, one row per active task, and a count of the remaining tasks. A task is
+ * active from preparing its clone, through taking the diff and the quick checks (`vetting`), until it has landed.
+ */
 export function frame(
   view: RunView,
   now: number,
@@ -146,7 +153,8 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
   const news: string[] = [];
   if ((before?.run.baseline ?? null) === null && after.run.baseline !== null) {
     for (const verdict of after.run.baseline.verdicts) {
-      if (verdict.status === 'green' || !verdict.cached) continue; // a fresh verdict was already printed when its check ended
+      // Only cached failures: a new verdict was printed when its check ended.
+      if (verdict.status === 'green' || !verdict.cached) continue;
       const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
       news.push(
         clip(
@@ -230,6 +238,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
  */
 export class Painter {
   readonly #write: (text: string) => void;
+  /** The number of lines in the block that is on screen, and (below) their text. */
   #painted = 0;
   #last = '';
 
@@ -237,6 +246,7 @@ export class Painter {
     this.#write = write;
   }
 
+  /** Prints `news` permanently, and replaces the block with `lines`. */
   paint(news: readonly string[], lines: readonly string[]): void {
     const text = lines.join('\n');
     if (news.length === 0 && text === this.#last) return;
@@ -251,6 +261,7 @@ export class Painter {
     this.#last = '';
   }
 
+  /** The escape sequence that moves the cursor up to the start of the block and clears everything below. */
   #erase(): string {
     return this.#painted === 0 ? '' : `\u001b[${this.#painted}A\u001b[0J`;
   }

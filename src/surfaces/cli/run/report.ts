@@ -1,7 +1,10 @@
 /**
- * Renders the summary of a run for a terminal: what landed, what was rejected and why, and what is still open. Does no I/O. In a
- * summary, the check status `passing` means passed and `failing` failed, the outcome `refused` means rejected, and a probe is a search
- * for work, such as lint findings.
+ * Renders the summary of a run for a terminal: what landed, what was rejected and why, and what is not done. Each function named
+ * `...Part` returns one section, or no lines if it has nothing to show. Does no I/O.
+ *
+ * Some stored names differ from the words shown. The check status "green" means passed, and "red" failed. An attempt that is
+ * `refused` was rejected, and its `said` is the agent's last message. A task that is `open` was given up. A task is `given` if
+ * the user wrote it; otherwise a probe of its `goal` found it.
  */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
@@ -42,6 +45,7 @@ const OUTCOME_EXPLANATIONS: Record<Attempt['outcome'], string> = {
 const VIOLATIONS_SHOWN = 3; // per attempt; the JSON document has all
 const FINDINGS_SHOWN = 5; // per kind; the HTML report and the JSON document have all
 const NOTES_SHOWN = 3;
+/** The number of lines to keep at each end of a long message from an agent. */
 const MESSAGE_END_LINES = 2;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
 
@@ -60,6 +64,7 @@ export function runReportLines(summary: RunSummary, style: Style): string[] {
       ...suggestedPart(summary, style),
     );
     lines.push(...findingsPart(summary, style));
+    // `swarm.why` explains whether running agents in parallel would pay off.
     if (summary.swarm !== null) lines.push('', ...wrap(style, summary.swarm.why, 0));
     lines.push('', ...checksLine(summary, style), ...cautionLines(summary, style));
   }
@@ -73,6 +78,7 @@ export function runReportLines(summary: RunSummary, style: Style): string[] {
   return [...lines, ...nextPart(next, style)];
 }
 
+/** Lists what the run added to the repository's memory. */
 export function rememberedPart({ remembered = [] }: Pick<RunSummary, 'remembered'>, style: Style): string[] {
   const lines = remembered.flatMap(({ id, task, author, text }) => [
     ...wrap(style, clean(text), 2),
@@ -105,6 +111,8 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
   const rows = landed.map((task): Cell[] => {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
     const files = winner?.files ?? [];
+    // For a task of a goal, `vet.closed` lists the items that the change resolved, and `vet.more` counts those that are not
+    // listed.
     const fixedCount = (winner?.vet?.closed.length ?? 0) + (winner?.vet?.more ?? 0);
     const added = files.reduce((sum, file) => sum + file.added, 0);
     const removed = files.reduce((sum, file) => sum + file.removed, 0);
@@ -213,6 +221,7 @@ function isRejected({ outcome }: Attempt): boolean {
   return outcome === 'refused' || outcome === 'agent-failed';
 }
 
+/** A series of rejected attempts, numbered `first` to `last` from 1, and the lines that explain why. */
 interface Rejection {
   readonly first: number;
   last: number;
@@ -249,8 +258,8 @@ function reasons(attempt: Attempt, style: Style): string[] {
 }
 
 /**
- * Whether the task is only a suggestion: Skein found it, and no agent attempted it. Tasks of the goal `failing`, which repair failing
- * checks, are never suggestions.
+ * Whether the task is only a suggestion: Skein found it, and no agent attempted it. Tasks of the goal named "red", which repair
+ * failing checks, are never suggestions.
  */
 export function isSuggestion(task: Pick<Task, 'given' | 'goal' | 'attempts' | 'state'>): boolean {
   return !task.given && task.goal !== null && task.goal !== 'red' && task.attempts.length === 0 && task.state === 'open';
@@ -369,7 +378,10 @@ function repositoryOverview(summary: RunSummary, style: Style): string[] {
   return lines;
 }
 
-/** Lists the first findings of each kind, each with a command that shows it, and then the probes' measurements. */
+/**
+ * Lists the first findings of each kind, each with a command that shows it, and then the probes' measurements. The measurement
+ * `detection-power` is the mutation score, which is shown with the checks instead.
+ */
 function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   const lines: string[] = [];
   const findings = probes.flatMap((probe) => probe.findings);
@@ -466,7 +478,7 @@ function footer(summary: RunSummary, style: Style): string[] {
     lines.push(...wrap({ ...style }, clean(note), 8).map((line, i) => (i === 0 ? label('note') + line.trimStart() : line)));
   if (summary.report !== null) lines.push(`${label('report')}${clean(summary.report)}`);
   const { code, why } = summary.exit;
-  // The causes and remedies of unusable checks are printed beside the checks.
+  // The cause of a failed baseline (`summary.detail`) was already printed beside the checks, so remove it from the exit line.
   if (summary.reason === 'baseline-failed' && summary.baseline?.unusable !== undefined && summary.tasks.length > 0)
     lines.push(...beside(style, `${label('exit')}${code}  `, 11, clean(why.replace(`${summary.detail} `, '')), Infinity));
   else lines.push(`${label('exit')}${code === 0 ? style.paint('dim', `0  ${why}`) : `${code}  ${why}`}`);

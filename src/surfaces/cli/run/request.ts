@@ -11,13 +11,17 @@ import type { SkeinFile } from '../../../features/run/config/skein-file.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 
 export interface PreparedRun {
+  /** The runs of the repository. `Fleet` is the older name of the type `Runs`. */
   readonly fleet: Fleet;
   readonly prepared: Prepared;
   readonly settings: Settings;
   readonly file: SkeinFile;
 }
 
-/** Prepares the run. With `alone`, it ignores the requested agents, so that an estimate is possible without them. */
+/**
+ * Prepares the run. With `alone`, it ignores the requested agents, so that an estimate is possible even if they are not
+ * installed.
+ */
 export async function prepareRunFromFlags(flags: Parsed, surface: Surface, alone = false): Promise<Outcome<PreparedRun>> {
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return opened;
@@ -28,6 +32,7 @@ export async function prepareRunFromFlags(flags: Parsed, surface: Surface, alone
   const settings = resolveSettings(flags, surface.env, file);
   if (!settings.ok) return settings;
   const hasTasks = flags.words.length > 0 || flags.all('message').length > 0;
+  // The built-in goals are loaded only if the run has to find work, or `--goal` is given.
   const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
   const given = buildRunRequest(surface.cwd, flags, surface.env, file, settings.value, packs);
   if (!given.ok) return given;

@@ -14,6 +14,7 @@ export async function conflictResolutionOptions(flags: Parsed, surface: Surface,
   const file = await skeinFile(repository);
   const day = file.ok ? file.value.limits?.['cost-day'] : undefined;
   const settings = resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } });
-  // No agent may start while the daily budget is unknown, but finished work can still be delivered.
+  // If skein.yaml or the settings are invalid, the daily budget is unknown, so no agent may start. Work without conflicts can
+  // still be delivered.
   return file.ok && settings.ok ? { resolve: true, costDayMax: settings.value.costDayMax.value, onResolve } : {};
 }

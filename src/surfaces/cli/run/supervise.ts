@@ -19,12 +19,13 @@ import { emit, type ExitCode, fail, streamStyle, type Surface } from '../../shar
 export interface RunDisplay {
   /** Shows the plan, before anything that costs money is started. */
   plan(prepared: Prepared): void;
+  /** Shows progress until the run ends, and resolves with its final state. `activity` reports what the agents are doing. */
   follow(live: LiveRun, activity: ActivityWatch): Promise<RunView>;
 }
 
 const FINDINGS_SHOWN = 3; // per kind during the run; the final report has more
 const KEEP_ALIVE_MS = 60_000;
-const CLOCK_MS = 250; // refreshes the clock and the agents' steps; changes of the run are pushed
+const CLOCK_MS = 250; // how often the clock and the agents' steps are refreshed; other changes are shown at once
 
 export function createRunDisplay(surface: Surface): RunDisplay {
   return surface.stderr.isTTY ? terminalDisplay(surface) : eventDisplay(surface);
@@ -83,6 +84,8 @@ function terminalDisplay(surface: Surface): RunDisplay {
         before = view;
       };
       const stop = surface.every(CLOCK_MS, () => show(live.view()));
+      // "News" is what a run reports before it commits: check verdicts, findings and probe progress. Count the findings of each
+      // kind, so that only the first few are printed. Verdicts have the kind '' and are always printed.
       const said = new Map<string, number>();
       const stopListening = live.onNews((news) => {
         if (news.kind === 'progress') return void progress.set(news.probe, `${news.done} of ${news.of}`);
@@ -102,7 +105,10 @@ function terminalDisplay(surface: Surface): RunDisplay {
   };
 }
 
-/** Shows every change until the run ends, and turns signals into a drain or a kill. */
+/**
+ * Shows every change until the run ends. The first Ctrl-C drains the run, which lets running tasks finish. A second Ctrl-C or any
+ * other signal kills it.
+ */
 async function followUntilEnd(
   live: LiveRun,
   surface: Surface,
@@ -140,7 +146,11 @@ async function followUntilEnd(
   }
 }
 
-/** Follows a run to its end, prints its summary and returns its exit code. */
+/**
+ * Follows a run to its end, saves its HTML report, prints its summary and returns its exit code. It also exports the run's trace,
+ * and sends notifications to the target in `SKEIN_NOTIFY`. `options.fleet` gives access to the repository's runs, and
+ * `failOnOpen` makes unfinished tasks affect the exit code.
+ */
 export async function superviseRun(
   live: LiveRun,
   watch: RunDisplay,

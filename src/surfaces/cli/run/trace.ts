@@ -17,6 +17,8 @@ const FAILURES: ReadonlySet<string> = new Set(['refused', 'conflict', 'agent-fai
 export function traceSession(first: RunView, surface: Surface): (last: RunView) => Promise<string[]> {
   const isResumed = first.run.sittings > 1;
   const startedAt = isResumed ? surface.now() : first.run.startedAt;
+  // The attempts that ended in earlier sessions, by task. They are left out of this trace. `fence` identifies an attempt within
+  // its task.
   const earlier = new Map(first.tasks.map(({ spec, attempts }) => [spec.id, attempts.filter(({ endedAt }) => endedAt !== null)]));
   return async ({ run, tasks }) => {
     const warnings: string[] = [];

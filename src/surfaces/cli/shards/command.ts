@@ -45,6 +45,8 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const create = action === 'spawn' || cluster.store !== undefined;
   const home = unwrap(resolveHome(flags, surface, { create }));
   if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home, flags, surface, json);
+  // There are two kinds of shard. `readShards` finds the standalone ones, for which `--fleet` names a group of shards.
+  // `readFleetShards` finds those that a fleet defines.
   const reading = await readShards(home, flags.text('fleet'));
   if (action === 'retire') return retire(home, reading.shards, flags, surface, json);
   const { fleetShards, unreadable } = await readFleetShards(
@@ -80,6 +82,7 @@ function init(file: string, surface: Surface, json: boolean): ExitCode {
   return 0;
 }
 
+/** Lets the named standalone shards hand over their work and stop. All names are validated before any shard is retired. */
 async function retire(
   home: string,
   all: readonly ShardReading[],

@@ -44,10 +44,12 @@ export async function spawnShards(home: string, flags: Parsed, surface: Surface,
     const error = await runInForeground([...loaded.value.values()], surface, announce);
     return error === null ? 0 : refuse([error]);
   }
+  // Each background process runs this same command with `--foreground`, for one shard.
   const passed = ['fleet', 'name'].flatMap((flag) => (flags.text(flag) === null ? [] : [`--${flag}=${flags.text(flag)}`]));
   const command = ['shards', 'spawn', '--foreground', `--home=${home}`, ...passed, '--', path];
   const results: (Spawned | string)[] = [];
-  // In the order of the file, so that the first shard of a role becomes the active one.
+  // Start them one at a time, in the order of the file. Of the shards that share a role, the first becomes active and the others
+  // are standbys.
   for (const [defined, options] of loaded.value) results.push(await startInBackground([...command, defined], options, surface));
   if (results.some((result) => typeof result === 'string'))
     return refuse(results.map((result) => (typeof result === 'string' ? result : startedLine(result))));
@@ -125,6 +127,7 @@ async function runInForeground(
   return null;
 }
 
+/** Tells the parent whether the shard started. Does nothing unless this is a background process with an IPC channel. */
 async function reportStart(error: string | null): Promise<void> {
   if (process.send === undefined || !process.connected) return;
   await new Promise((done) => process.send!({ error } satisfies StartReport, done));

@@ -15,7 +15,10 @@ const ALARMING: ReadonlySet<string> = new Set([
   'down',
 ]);
 
-/** Empty if there is nothing to show. */
+/**
+ * Renders the standalone shards, and below them the health of each component that they report on. Empty if there is nothing to
+ * show.
+ */
 export function shardLines({ shards, health, unreadable }: ShardsReading, style: Style): string[] {
   const isOneFleet = new Set(shards.map(({ fleet }) => fleet)).size <= 1;
   const qualified = (fleet: string, name: string): string => clean(isOneFleet ? name : `${fleet}/${name}`);
@@ -36,6 +39,7 @@ export function shardLines({ shards, health, unreadable }: ShardsReading, style:
   ];
 }
 
+/** Renders the shards that fleets define. */
 export function fleetShardLines(shards: readonly FleetShardReading[], style: Style): string[] {
   const head = ['fleet/shard', 'state', 'kind', 'scope', 'tasks', 'done', 'failed', 'offers'];
   const rows = shards.map(({ fleet, name, state, kind, scope, activeTasks, completed, failed, offers }): Cell[] => {

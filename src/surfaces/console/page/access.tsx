@@ -15,6 +15,7 @@ import {
   type View,
 } from './ui.ts';
 
+/** The authentication methods that the server has enabled. */
 interface Methods {
   readonly oidc: boolean;
   readonly passkeys: boolean;
@@ -39,6 +40,7 @@ function useFetch<T>(url: string, version = 0): FetchState<T> {
   return state;
 }
 
+/** Offers the identity provider if the server has one, and otherwise shows the usual token form, `children`. */
 function SignIn({ children }: { readonly children: View }): View {
   const { data, problem } = useFetch<Methods>('/auth/methods');
   if (data === undefined && problem === undefined) return <p role="status">Loading…</p>;
@@ -76,6 +78,10 @@ function Account(): View {
   );
 }
 
+/**
+ * Registers a passkey in two steps: the server writes a one-time code to its log, and the user enters that code. `code` is null
+ * before the first step. `registered` counts registrations, so that each one reloads the list.
+ */
 function Passkeys(): View {
   const [registered, setRegistered] = useState(0);
   const [code, setCode] = useState<string | null>(null);
@@ -127,6 +133,7 @@ function focus(input: HTMLElement | null): void {
   input?.focus();
 }
 
+/** Runs the browser's passkey prompt and returns the credential as JSON. Turns the browser's errors into readable messages. */
 async function fromAuthenticator(ask: () => Promise<Credential | null>): Promise<unknown> {
   try {
     return ((await ask()) as PublicKeyCredential).toJSON();
@@ -148,4 +155,5 @@ const recover: Recover = async (problem) => {
   return { 'skein-passkey': JSON.stringify(await fromAuthenticator(get)) };
 };
 
+/** An `Area` is a plug-in of the console; see `area.ts`. */
 export const ACCESS: Area = { SignIn, Account, recover };

@@ -32,6 +32,7 @@ export interface ApiRequest {
 /** Called for a rejected request. If it returns headers, such as a passkey assertion, the request is repeated once with them. */
 export type Recover = (problem: Problem, url: string, request: ApiRequest) => Promise<Readonly<Record<string, string>> | null>;
 
+/** The `Recover` functions to try, in order. `app.tsx` fills this list at startup. */
 export const recoveries: Recover[] = [];
 /** True from a 401 until the next sign-in. */
 export const signedOut = new Store(false);
@@ -46,6 +47,7 @@ export async function call<T>(url: string, request?: ApiRequest): Promise<T> {
 export async function send(url: string, request: ApiRequest = {}, isRepeat = false): Promise<Response> {
   const { method = 'GET', body, signal = null } = request;
   const bearer = token.value;
+  // `fetch` throws on characters that a header cannot contain, so such a token is replaced by one that the server rejects.
   const headers = {
     ...(bearer === '' ? {} : { authorization: `Bearer ${/^[!-~]+$/.test(bearer) ? bearer : 'invalid'}` }),
     ...(body === undefined ? {} : { 'content-type': 'application/json' }),
@@ -65,6 +67,7 @@ export async function send(url: string, request: ApiRequest = {}, isRepeat = fal
     const more = await recover(problem, url, request);
     if (more !== null) return send(url, { ...request, headers: { ...request.headers, ...more } }, true);
   }
+  // Ignore a 401 for a token that has been replaced meanwhile.
   if (status === 401 && bearer === token.value) signedOut.set(true);
   throw new ApiError(problem);
 }

@@ -17,7 +17,9 @@ import { useStore } from './store.ts';
 import { beginSignIn, endSignIn, followAddress, setToken, token } from './token.ts';
 import * as registered from './views/index.ts';
 
+/** How often the server's description of itself and of the user is reloaded. */
 const SESSION_MS = 10_000;
+/** The console's features. Each `Area` adds views and other parts to the page. */
 const areas: readonly Area[] = Object.values(registered);
 
 function App(): View {
@@ -45,6 +47,7 @@ function SignIn(): View {
     document.title = 'Sign in · Skein';
     beginSignIn();
   }, []);
+  // The user may paste the whole URL, in which the token follows `k=`.
   const submit = (event: Event): void => {
     event.preventDefault();
     setToken(
@@ -79,6 +82,7 @@ function SignIn(): View {
 }
 
 recoveries.push(...areas.flatMap(({ recover }) => recover ?? []));
+/** When a new token arrives, leave the sign-in form and try that token. */
 token.watch(() => token.value === '' || signedOut.set(false));
 followAddress(`/${availableSections(areas)[0]!.id}`);
 render(<App />, document.querySelector('#app')!);

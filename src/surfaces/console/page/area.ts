@@ -26,5 +26,6 @@ export interface Area {
   readonly Account?: Part;
   /** Replaces the sign-in form, which it receives as `children`. */
   readonly SignIn?: (props: { readonly children: View }) => View;
+  /** Lets the area retry a request that the server rejected, for example after it has asked for a passkey. */
   readonly recover?: Recover;
 }

@@ -1,7 +1,9 @@
 /**
- * Two SVG charts of a mesh's last operation, in which many agents act at a common target time T. The dispatch chart shows when
- * each class of agents was sent the operation (`toldMs`) and when it was ready. The arrival chart is a histogram of the commit
- * times around T.
+ * Two SVG charts of a mesh's last operation, in which many agents act at a common target time T.
+ *
+ * The dispatch chart has one row per class of agents. Its `dots` are a sample of those agents: `toldMs` is how long before T an
+ * agent was sent the operation, and `readyMs` how long before T it was ready. The arrival chart is a histogram of the commit
+ * times around T, with a logarithmic count axis.
  */
 import type { BootData } from './cells.ts';
 import type { Operation } from './mesh-types.ts';
@@ -12,6 +14,9 @@ const FROM_MS = -10; // the arrival histogram starts 10 ms before T, and has bin
 const STEP_MS = 0.5;
 const [WIDTH, HEIGHT] = [640, 160];
 
+/**
+ * `boot.classes` has the name of each class, and `told` counts its invited agents. `(at * 7) % 9` spreads the dots vertically.
+ */
 export function DispatchChart({ last, boot }: { readonly last: Operation; readonly boot: BootData }): View {
   const [left, right] = [76, 612];
   // Class 5 is people, who take no part in timed operations.
@@ -62,6 +67,7 @@ export function DispatchChart({ last, boot }: { readonly last: Operation; readon
   );
 }
 
+/** `arrival` has the count of each bin. A commit is on time if it is within `windowMs` of T. */
 export function ArrivalChart({ last }: { readonly last: Operation }): View {
   const { arrival, windowMs, inWindow, invited } = last;
   const [base, left] = [HEIGHT - 20, 34];

@@ -32,6 +32,7 @@ const SECTIONS: readonly Section[] = [
 ];
 
 interface Props {
+  /** The console's features. Each may add views, a banner, a toolbar item and a count in the navigation. */
   readonly areas: readonly Area[];
 }
 
@@ -39,6 +40,7 @@ export function availableSections(areas: readonly Area[]): readonly Section[] {
   return SECTIONS.filter(({ id }) => areas.some(({ views }) => views?.[`/${id}`] !== undefined));
 }
 
+/** `place` holds the current route, and `disconnectedAt` the time at which the connection to the server was lost, or null. */
 export function Frame({ areas }: Props): View {
   const { path } = useStore(place);
   const lostAt = useStore(disconnectedAt);
@@ -61,7 +63,7 @@ export function Frame({ areas }: Props): View {
     main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click(),
   );
   const skip = (event: Event): void => {
-    event.preventDefault(); // the router owns the URL's fragment
+    event.preventDefault(); // following `#main` would change the route, which is kept in the URL's fragment
     main.current!.focus();
   };
   return (
@@ -107,6 +109,7 @@ export function Frame({ areas }: Props): View {
   );
 }
 
+/** Renders the view whose pattern matches the path. If several match, the one with the most literal segments wins. */
 function CurrentView({ areas, path }: Props & { readonly path: string }): View {
   const { query } = useStore(place);
   const fixedParts = (pattern: string): number => pattern.split(/\/(?!:)/).length;

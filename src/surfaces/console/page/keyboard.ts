@@ -34,6 +34,7 @@ export function moveRow(by: 1 | -1): void {
   (row.querySelector<HTMLElement>('a[href]') ?? row).focus();
 }
 
+/** When `g` was pressed. A key that follows within `CHORD_MS` completes a two-key shortcut such as `g r`. */
 let chordAt = -Infinity;
 document.addEventListener('keydown', (event) => {
   const { key, timeStamp } = event;

@@ -11,6 +11,10 @@ export function decodeCells(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 }
 
+/**
+ * `moment` is the current snapshot of the mesh, whose `cells` has one byte per agent, in base64. `boot` has the colour palettes
+ * and the names of the states. `chosen` is the selected sector.
+ */
 export function MeshMap(properties: {
   readonly moment: Mesh['moment'];
   readonly boot: BootData;

@@ -24,7 +24,10 @@ export interface Paged<T, P = Page<T>> extends Resource<P> {
 
 const NOTHING = new Store<Loaded<unknown>>(LOADING);
 
-/** Reads a path once, or every `pace` milliseconds, and again after each action of the user. */
+/**
+ * Reads an API path once, or at an interval if `pace` is a number of milliseconds. It is also read again after each action of the
+ * user. Components that read the same path share one `Source`, which does the loading.
+ */
 export function useData<T>(path: Endpoint<T> | null, pace: Pace = 'once'): Resource<T> {
   const source = useMemo(() => (path === null ? null : Source.of(path, pace)), [path, pace]);
   useLayoutEffect(() => source?.use(), [source]);
@@ -37,8 +40,8 @@ export function useLive<T>(path: Endpoint<T> | null): Resource<T> {
 }
 
 /**
- * Reads one page of a list. Its cursor is kept in the URL's query parameter `param`, and applies only while `path` stays the
- * same.
+ * Reads one page of a list. The page's cursor is kept in the URL's query parameter `param`. It is prefixed with a hash of `path`,
+ * so that the cursor is ignored once the path changes, as with a new filter.
  */
 export function usePaged<T, P extends Page<T> = Page<T>>(
   path: Endpoint<P> | null,
@@ -47,6 +50,7 @@ export function usePaged<T, P extends Page<T> = Page<T>>(
   const prefix = `${shortHash(path ?? '')}.`;
   const given = useQuery()[param] ?? '';
   const current = given.startsWith(prefix) ? given : '';
+  // The API has only forward cursors, so remember for each visited page the page that led to it.
   const before = useRef(new Map<string, string>()).current;
   const resource = useData<P>(path === null ? null : withQuery(path, { cursor: current.slice(prefix.length), limit }), pace);
   const cursor = resource.data?.next ?? null;

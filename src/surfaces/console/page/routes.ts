@@ -9,13 +9,18 @@ import { type Query, withQuery } from './router.ts';
 /** A named schema of the OpenAPI document. */
 export type Schema<Name extends keyof components['schemas']> = components['schemas'][Name];
 
-/** A path below `/api/v1` whose response is a `T`. */
+/** A path below `/api/v1` whose response is a `T`. `response` exists only for the type checker. */
 export type Endpoint<T> = string & { readonly response?: T };
 
 type Method = 'get' | 'post';
+/** The generated operations for one HTTP method, by their path without `/api/v1`. */
 type Routes<M extends Method> = {
   [P in keyof paths as paths[P][M] extends object ? (P extends `/api/v1${infer Rest}` ? Rest : never) : never]: paths[P][M];
 };
+/**
+ * The non-null type of `T[K]`. It is `unknown` for a field that is declared but always absent, so that it has no effect in an
+ * intersection.
+ */
 type Field<T, K> = K extends keyof T ? ([NonNullable<T[K]>] extends [never] ? unknown : NonNullable<T[K]>) : never;
 type Json<T> = T extends { readonly content: { readonly 'application/json': infer Value } } ? Value : never;
 type Result<Route> = Json<Field<Field<Route, 'responses'>, 200 | 201 | 202>>;

@@ -27,8 +27,10 @@ export const LOADING: Loaded<never> = { state: 'loading', data: undefined, probl
 /** When the connection was lost, or null. */
 export const disconnectedAt = new Store<number | null>(null);
 const sources = new Map<string, Source>();
+/** The number of requests that currently count towards `STREAMS_MAX`. */
 let streams = 0;
 
+/** The loading state of one path, as a `Store`: a value that components can watch. */
 export class Source extends Store<Loaded<unknown>> {
   readonly #path: string;
   readonly #pace: Pace;
@@ -76,6 +78,10 @@ export class Source extends Store<Loaded<unknown>> {
     if (this.#subscribers > 0 && (this.#pace === 'once' || !document.hidden)) void this.#run(this.#stop.signal);
   }
 
+  /**
+   * Reads once and schedules the next read: after the polling interval, or with backoff after a failure. A path that is read
+   * `once` is retried only after a transient failure.
+   */
   async #run(signal: AbortSignal): Promise<void> {
     let pauseMs = this.#pace === 'live' ? POLL_MS : this.#pace;
     try {
@@ -89,6 +95,10 @@ export class Source extends Store<Loaded<unknown>> {
     if (pauseMs !== 'once') setTimeout(() => signal.aborted || this.reload(), pauseMs);
   }
 
+  /**
+   * Makes one request. If the server answers with an event stream, applies each event until the stream ends. A watchdog aborts a
+   * silent connection.
+   */
   async #read(stop: AbortSignal): Promise<void> {
     const mayStream = this.#pace === 'live' && streams < STREAMS_MAX;
     const done = new AbortController();
@@ -123,6 +133,7 @@ export class Source extends Store<Loaded<unknown>> {
     const wasDisconnected = this.value.state === 'disconnected';
     this.#failures = 0;
     this.set({ state: 'ready', data, problem: null });
+    // The server is reachable again, so the other sources need not wait for their own retries.
     if (wasDisconnected) for (const other of sources.values()) if (other.value.state === 'disconnected') other.reload();
     updateConnection();
   }
@@ -137,6 +148,7 @@ export class Source extends Store<Loaded<unknown>> {
   }
 }
 
+/** Whether a retry may succeed. Status 0 means that the server could not be reached. */
 function isTransient({ status }: Problem): boolean {
   return status === 0 || status === 429 || (status >= 500 && status !== 501);
 }

@@ -6,8 +6,12 @@ import { link, navigate, readPlace } from './router.ts';
 import { Store } from './store.ts';
 
 const TOKEN = 'skein-token';
+/** The storage key of the view to return to. It is set only while a sign-in is in progress. */
 const RETURN_TO = 'skein-return-to';
-/** Shares the token between tabs. It reaches only tabs of the same origin, which includes the port. */
+/**
+ * Shares the token between tabs. A tab posts null to ask for a token, and the others reply with theirs. The channel reaches only
+ * tabs of the same origin, which includes the port.
+ */
 const tabs = new BroadcastChannel(TOKEN);
 
 /** Tokens that the server has rejected. A hidden tab may keep offering one that has expired. */
@@ -21,8 +25,8 @@ export function setToken(value: string): void {
 }
 
 /**
- * Starts following the address bar. Takes a token out of the URL, and returns to the view that a sign-in interrupted. `home` is
- * the default view.
+ * Keeps the router in step with the address bar. Moves a token from the URL into storage, and returns to the view that a sign-in
+ * interrupted. `home` is the default view. Also starts exchanging tokens with other tabs.
  */
 export function followAddress(home: string): void {
   const read = (): void => {

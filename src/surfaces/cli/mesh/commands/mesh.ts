@@ -1,6 +1,9 @@
 /**
- * `skein mesh`: starts, stops and administers a numbered mesh on this machine, and dispatches the subcommands for a fleet's
- * members. Arguments that are no subcommand are sent to the mesh as a natural-language sentence.
+ * `skein mesh`: starts, stops and administers a numbered mesh, which is one process of numbered agents on this machine. Most
+ * subcommands build a request for `askMesh`, which sends it to that process and prints the answer.
+ *
+ * The subcommands `members`, `act` and `gather` address the named members of a fleet instead. Arguments that are not a subcommand
+ * are sent as a natural-language sentence.
  */
 import { writeFile } from 'node:fs/promises';
 import { join, resolve as path } from 'node:path';
@@ -55,13 +58,13 @@ const ACTIONS = [
   'gather',
 ];
 const SHUTDOWN_POLL_MS = 100;
-const SHUTDOWN_POLLS_MAX = 600; // generous, because a mesh that is still starting finishes that first
+const SHUTDOWN_POLLS_MAX = 600; // one minute, because a mesh that is still starting completes its start before it stops
 
 export async function meshCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const [first] = words;
-  unwrap(checkFlags(ACTIONS.includes(action) ? action : 'status', flags)); // a sentence selects its fleet as `status` does
+  unwrap(checkFlags(ACTIONS.includes(action) ? action : 'status', flags)); // a sentence accepts the same flags as `status`
   switch (action) {
     case 'members':
       if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
@@ -182,6 +185,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
         return restore(path(surface.cwd, first), json, surface);
       return askMesh({ verb: action, text: path(surface.cwd, first) }, flags, surface);
     default: {
+      // A single word is probably a mistyped subcommand, unless it answers the mesh's request for confirmation.
       if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action))
         throw failure(
           'usage',
@@ -211,6 +215,10 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
   return 0;
 }
 
+/**
+ * Starts a mesh and runs it until a signal or `skein mesh down` arrives. The command socket is opened first, so that a second
+ * mesh cannot start meanwhile. The agents are `synthetic` if they run none of the user's code.
+ */
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const place = findProjectRoot(surface.cwd);

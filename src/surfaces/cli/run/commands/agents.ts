@@ -1,4 +1,8 @@
-/** `skein agents`: lists the coding agents with their capabilities and reputation, explains an agent's score, or resets it. */
+/**
+ * `skein agents`: lists the coding agents with their capabilities and reputation, explains an agent's score, or resets it. The
+ * score is a weighted sum of four `parts`: accuracy, contribution, efficiency and trust. Each is computed from past attempts, and
+ * older attempts count less.
+ */
 import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/history/reputation/score.ts';
 import type { AgentProfile } from '../../../../features/run/history/reputation/types.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
@@ -109,10 +113,12 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   ];
 }
 
+/** Formats an amount in millionths of a dollar. */
 function formatCost(micros: number | null): string {
   return micros === null ? '-' : money(micros);
 }
 
+/** A count in which older attempts weigh less, so that it can be fractional. Shows at most two decimals. */
 function formatDecayedCount(count: number): string {
   return String(Number(count.toFixed(2)));
 }

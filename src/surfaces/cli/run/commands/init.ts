@@ -9,7 +9,7 @@ import type { InitDocument } from '../../../shared/schema.ts';
 import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
 import { emit, type ExitCode, fail, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 
-const LINES_MAX = 40; // of differences to show; `--print` shows the whole file
+const LINES_MAX = 40; // the most differing lines to show if the file exists
 
 export async function initCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
@@ -19,7 +19,7 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
   const fleet = opened.value;
-  // Use the pure defaults, ignoring environment variables and any existing skein.yaml.
+  // Use only the built-in defaults: the empty objects stand for the environment and for an existing skein.yaml.
   const settings = unwrap(resolveSettings(flags, {}, {}));
   const request = unwrap(buildRunRequest(surface.cwd, flags, {}, {}, settings));
   const prepared = unwrap(await fleet.prepare(request));

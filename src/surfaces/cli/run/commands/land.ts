@@ -34,6 +34,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
       ...(by === '' ? {} : { by }),
     }),
   );
+  // When the whole run is landed, count the tasks that the user gave (`given`) and that are not part of it.
   const read = flags.words.length > 1 ? null : await fleet.read(run);
   const unfinished =
     read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;

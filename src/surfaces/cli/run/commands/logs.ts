@@ -1,6 +1,7 @@
 /**
  * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents, and dispatches to the logs of a fleet or flow.
- * It only reads files, so it works from any terminal. An attempt is identified by its task and its `fence` number.
+ * It only reads files, so it works from any terminal. An attempt is identified by its task and its `fence`, a number that
+ * increases with each attempt. `Fleet` is the older name of the type `Runs`.
  */
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import { chosenRun, runNumber } from '../../../../operations/run-names.ts';
@@ -19,7 +20,7 @@ import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
 
 const POLL_MS = 250;
-const SWEEP_POLLS = 8; // finished transcripts are checked only on every eighth poll
+const SWEEP_POLLS = 8; // finished transcripts rarely grow, so they are read only on every eighth poll
 const TASKS_LISTED = 20;
 
 interface Selection {
@@ -97,6 +98,10 @@ function withTask(found: Outcome<RunReading>, task: string | null): Outcome<Sele
   return { ok: false, problem: { ...problem, details } };
 }
 
+/**
+ * Yields the recorded transcript of each selected attempt, followed by its reviewer's transcript if there is one. If a finished
+ * attempt has no transcript file, one is rebuilt from the agent's stored output.
+ */
 async function* attemptsSoFar(
   repository: string,
   { reading, task: wanted }: Selection,
@@ -144,6 +149,7 @@ function withIsoTime({ task: _task, ...event }: TranscriptEvent): object {
   return { ...event, at: new Date(event.at).toISOString() };
 }
 
+/** For `--json`: writes one JSON document, piece by piece. */
 function documentPrinter({ stdout }: Surface, run: string, task: string | null): Printer {
   const head = `{"schema":"skein.logs.v1","run":${JSON.stringify(run)},"task":${JSON.stringify(task)},"attempts":[`;
   let count = 0;
@@ -154,6 +160,7 @@ function documentPrinter({ stdout }: Surface, run: string, task: string | null):
   };
 }
 
+/** For `--json --follow`: writes one JSON line per event. */
 function linePrinter(surface: Surface, run: string): Printer {
   return {
     attempt: ({ task, fence, role, agent, events, note }) => {
@@ -167,6 +174,7 @@ function linePrinter(surface: Surface, run: string): Printer {
   };
 }
 
+/** For a terminal: writes a heading whenever the attempt changes, and times relative to the attempt's first event. */
 function textPrinter(surface: Surface, { reading, task: wanted }: Selection, full: boolean): Printer {
   const began = new Map<string, number>();
   let current = '';

@@ -17,6 +17,7 @@ export async function planCommand(flags: Parsed, surface: Surface): Promise<Exit
     throw failure('usage', '--out and --force need --from', 'skein plan --from SPEC.md --agent claude');
   const ready = unwrap(await prepareRunFromFlags(flags, surface));
   const { fleet, prepared, settings } = ready;
+  // If the tasks have no agent yet, add an estimate from a simulation of the run.
   const rehearsal = await estimateRun(ready);
   const document = {
     ...planDocument(prepared, fleet.repository, surface.versions),

@@ -9,6 +9,7 @@ import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts'
 import { clean } from '../../../shared/terminal.ts';
 import { conflictResolutionOptions } from '../resolve-options.ts';
 
+/** The result that stands in for a pull request under `--print`, which publishes nothing. */
 const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
 export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply> {
@@ -27,6 +28,7 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
     ...(await conflictResolutionOptions(flags, surface, runs.repository)),
   };
   const schema = 'skein.pull-request.v1';
+  // One pull request for the whole run. The rest of the function opens one per task.
   if (tasks.length === 0 && !flags.on('each')) {
     const result = isPrinting ? PRINTED : unwrap(await runs.publish(run, null, options));
     const text = pullRequestText(unwrap(await runs.read(run)).view);
@@ -47,6 +49,7 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
     ? tasksToPublish(view, tasks).map((task) => ({ task, ...pullRequestText(view, task), ...PRINTED }))
     : unwrap(await runs.publishTasks(run, tasks, options));
   const problems = pullRequests.flatMap(({ problem }) => problem ?? []);
+  // If every pull request failed, throw the first problem.
   if (problems.length === pullRequests.length) unwrap({ ok: false, problem: problems[0]! });
   return {
     document: { schema, run, ...pullRequests.at(-1), pullRequests },

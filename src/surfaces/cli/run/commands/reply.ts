@@ -11,6 +11,7 @@ import { superviseRun, createRunDisplay } from '../supervise.ts';
 
 export async function replyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const { runs, run, task: id } = await chosenTask('reply', flags, surface);
+  // Of the limits in skein.yaml, only the daily budget is read again. The run keeps its other limits.
   const day = unwrap(await skeinFile(runs.repository)).limits?.['cost-day'];
   const { costDayMax, failOnOpen } = unwrap(
     resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),

@@ -30,7 +30,7 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
   const settings = unwrap(resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }));
   const run = await chosenRun(fleet, flags.words[0]);
   if (!run.ok) {
-    // Without a run, the user probably means a halt.
+    // If there is no such run, the user probably wants to lift a halt, so list the halts.
     const halts = await fleet.halts();
     const rows = halts.ok ? halts.value : [];
     const next = rows.map(liftCommand).find((command) => command !== '') ?? run.problem.next;

@@ -25,8 +25,8 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
 }
 
 /**
- * Returns a problem if there are tasks but no general-purpose agent. Agents found on PATH are suggested and never started,
- * because they cost money.
+ * Returns a problem if there are tasks but no agent that may work on any task (`only === null`; other agents are restricted to
+ * one goal). Agents found on PATH are suggested and never started, because they cost money.
  */
 function missingAgentProblem(prepared: Prepared, flags: Parsed): Problem | null {
   const { tasks, agents } = prepared.spec;

@@ -31,6 +31,7 @@ import {
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { titleBeside } from '../../../shared/titles.ts';
 
+/** The name of the symbol to show for each task state. */
 const MARKS = {
   waiting: 'waiting',
   ready: 'waiting',
@@ -67,7 +68,7 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
   if (run === null) return { document: await statusDocument(status, surface), text: renderHosts! };
   const read = unwrap(await readRun(runs, run, surface));
   const document = runStatusDocument(status, read);
-  // Also show the halts that do not apply to this run, for example because it has ended. They may still block the next one.
+  // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
   const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
   const text: Reply['text'] = (style) => [
     ...otherHalts.flatMap((halt) => [
@@ -88,6 +89,11 @@ function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): 
   return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
 }
 
+/**
+ * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk. `reading.state` is `live` if the
+ * run's process answered, and `stored` if the run was read from disk. An attempt is shown as `task#fence`, where `fence`
+ * increases with each attempt. `agents` is what each working agent is doing now.
+ */
 export function statusText(
   { reading, summary }: RunStatus,
   now: number,

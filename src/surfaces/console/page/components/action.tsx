@@ -28,8 +28,8 @@ export interface ActionProps<T> {
 }
 
 /**
- * A button that runs an action. Its dialog keeps the `run` that it was opened with, so that it confirms exactly what the user
- * saw.
+ * A button that runs an action, after a confirmation dialog if `confirm` is set. The dialog keeps the props from the moment it
+ * was opened, so that a later data update cannot change what the user confirms.
  */
 export function Action<T>(props: ActionProps<T>): View {
   const { label, role, confirm, kind = '', disabled } = props;
@@ -67,6 +67,7 @@ export interface ActionState {
 /** The state of an action, for forms that cannot use the `Action` button. */
 export function useAction(): ActionState {
   const [state, setState] = useState<Omit<ActionState, 'start'>>({ isPending: false, problem: null });
+  // Mutable copies of the state, which `start` can read at once and after the component has been unmounted.
   const now = useRef({ isPending: false, isShown: true }).current;
   useLayoutEffect(() => () => void (now.isShown = false), []);
   const start = async (work: () => Promise<unknown>): Promise<void> => {
@@ -90,6 +91,7 @@ async function perform<T>({ run, done }: ActionProps<T>, fields: Readonly<Record
 function Confirm<T>({ action }: { readonly action: ActionProps<T> }): View {
   const { title, body, comment } = action.confirm!;
   const { isPending, problem, start } = useAction();
+  // `overlay` holds the page's one open dialog. Close it only if it is still this dialog.
   const mine = useRef(overlay.value).current;
   const close = (): void => overlay.set(overlay.value === mine ? null : overlay.value);
   const submit = (event: Event): void => {

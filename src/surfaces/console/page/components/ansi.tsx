@@ -6,7 +6,9 @@ import Anser from 'anser';
 import { type View, escapeInvisible } from '../format.ts';
 import './code-colors.css';
 
+/** Indexed by three bits: 1 for red, 2 for green and 4 for blue. Black and white have no name. */
 const HUES = ['', 'red', 'green', 'yellow', 'blue', 'magenta', 'cyan', ''];
+/** A colour counts as grey if its RGB channels differ by less than this. */
 const GREY_SPREAD = 40;
 /* oxlint-disable no-control-regex -- terminal sequences start with ESC */
 const CURSOR_SEQUENCE = /\u001b\[[\d;?]*[A-HJKhl]/g;

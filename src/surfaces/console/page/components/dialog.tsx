@@ -12,7 +12,7 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
     const opener = document.activeElement as HTMLElement | null;
     dialog.current!.showModal();
     const first = document.activeElement;
-    // Start in the comment field, not in a displayed value.
+    // If the browser focused a code block, move the focus to the comment field.
     if (first?.closest('.code') != null) dialog.current!.querySelector('textarea')?.focus();
     return () =>
       queueMicrotask(() =>
@@ -27,7 +27,10 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
   );
 }
 
-/** A dialog that outlives the row or view that opened it. */
+/**
+ * The dialog that is open at page level, or null. A dialog that is put here stays open even if the row or view that opened it
+ * disappears.
+ */
 export const overlay = new Store<View | null>(null);
 const toasts = new Store<readonly { readonly text: Content; readonly tone: Tone }[]>([]);
 

@@ -6,8 +6,14 @@ import { type Content, plural, type View } from '../format.ts';
 import { Notice } from './layout.tsx';
 import './values.css';
 
+/**
+ * Matches a sequence of invisible characters. Because of the capture group, `split` returns those sequences at the odd indexes.
+ */
 const RUNS = new RegExp(`((?:${INVISIBLE.source}){1,1000})`, 'u');
-/** Unicode's tag characters mirror ASCII at this offset, and models read them as text. */
+/**
+ * Unicode's invisible tag characters mirror ASCII at this offset. Language models read them as text, so they can hide
+ * instructions.
+ */
 const TAGS = 0xe0000;
 
 export function Exact({ text }: { readonly text: string }): View {
@@ -34,6 +40,7 @@ export function ExactJson({ value, label }: { readonly value: unknown; readonly 
   );
 }
 
+/** Describes invisible characters by their code points. A sequence of tag characters is decoded to the text that it hides. */
 function nameCharacters(run: string): string {
   if (run === '\r') return 'CR';
   const name = (part: string): string => {

@@ -1,12 +1,19 @@
-/** Places the nodes of a graph in columns and routes its edges. An edge changes height only between columns, so it crosses no node. */
+/**
+ * Places the nodes of a graph in columns and routes its edges. An edge changes height only between columns, so it crosses no
+ * node. Small graphs are laid out by the library Dagre, and large ones in a plain grid.
+ */
 import { Graph, layout } from '@dagrejs/dagre';
 import { buildDag } from '../../../../core/structures/dag.ts';
 import { layered } from '../../../../core/structures/layered.ts';
 
-/** Dagre's time grows with the number of columns that edges span. Above this, a plain grid keeps the page responsive. */
+/**
+ * Dagre's time grows with the total number of columns that the edges span. Above this total, the grid is used, to keep the page
+ * responsive.
+ */
 const DAGRE_SPANS_MAX = 600;
 const MARGIN = 16;
 const LABEL_CHAR_PX = 6.5;
+/** The space above a node for an edge to itself. */
 const LOOP_PX = 14;
 
 export type Point = Readonly<Record<'x' | 'y', number>>;
@@ -32,6 +39,10 @@ export interface GraphLayout extends Size {
   readonly routes: readonly Route[];
 }
 
+/**
+ * Lays out the nodes that have edges. `node` is the size of every node. `isDense` selects a grid with small gaps, for very many
+ * nodes.
+ */
 export function layOut(edges: readonly Link[], node: Size, isDense: boolean): GraphLayout {
   const cells = assignGridCells(edges);
   const spans = edges.reduce((sum, { from, to }) => sum + Math.abs(cells.get(to)!.x - cells.get(from)!.x), 0);
@@ -61,6 +72,7 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
     if (from === to) return loop(from, node);
     const { points, ...label } = graph.edge(dagreName(edge.from), dagreName(edge.to), `e${i}`) as Point & { points: Point[] };
     const direction = Math.sign(to.x - from.x);
+    // Replace each of Dagre's bend points by two, at the sides of its column, so that the edge crosses that column horizontally.
     const between = points.slice(1, -1).flatMap(({ x, y }) => {
       const reach = direction * (columns.get(x) ?? 0);
       return reach === 0
@@ -97,6 +109,7 @@ function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node:
     const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
     if (from === to) return loop(from, node);
     const [reach, y] = [Math.sign(to.x - from.x) * (node.width / 2 + gap.x), to.y + (node.height + gap.y) / 2];
+    // Both nodes are in the same column, so the edge leaves and returns on their right side.
     if (reach === 0)
       return {
         isBack: true,
@@ -133,6 +146,7 @@ function connect(from: Point, between: readonly Point[], to: Point, { width, hei
   return { isBack, points: [{ x: from.x + side, y: from.y + down }, ...between, { x: to.x - side, y: to.y + down }] };
 }
 
+/** Routes an edge from a node to itself, over the top of the node. */
 function loop({ x, y }: Point, { width, height }: Size): Route {
   const [right, left, top] = [x + width / 2, x - width / 2, y - height / 2];
   const [high, low] = [top - LOOP_PX / 2, top + 6];
@@ -147,7 +161,10 @@ function loop({ x, y }: Point, { width, height }: Size): Route {
   return { isBack: true, label: { x, y: high }, points: corners.map((corner) => ({ x: corner[0], y: corner[1] })) };
 }
 
-/** The column and row of each node that has an edge. */
+/**
+ * The column (`x`) and row (`y`) of each node that has an edge. Layering needs an acyclic graph, so edges are removed until no
+ * cycle is left.
+ */
 function assignGridCells(edges: readonly Link[]): Map<string, Point> {
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
   const index = new Map(ids.map((id, i) => [id, i]));

@@ -4,7 +4,7 @@ import { type Content, type Tone, type View, formatInteger } from '../format.ts'
 import { layOut, type Point } from './graph-layout.ts';
 import './graph.css';
 
-/** With more nodes than this, labels cannot be read, and a node is a small cell. */
+/** With more nodes than this, labels would be unreadable, so each node is drawn as a small square without text. */
 const NAMED_MAX = 240;
 const EDGES_MAX = 4000;
 
@@ -41,6 +41,7 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
   const isNamed = nodes.length <= NAMED_MAX;
   const lines = nodes.reduce((most, node) => Math.max(most, node.lines?.length ?? 0), 0);
   const [width, height] = isNamed ? [namedWidth, 34 + 17 * lines] : [14, 14];
+  // The layout is computed again only if the node size or the edges change.
   const shape = JSON.stringify([width, height, edges.map((edge) => [edge.from, edge.to, edge.label])]);
   const { centres, routes, ...size } = useMemo(() => layOut(edges, { width, height }, !isNamed), [shape]);
   const line = ([i, edge]: readonly [number, GraphEdge]): View => {

@@ -11,18 +11,24 @@ const ROWS_PER_PAGE = 100;
 export interface Column<T> {
   readonly title: string;
   readonly cell: (row: T) => Content;
-  /** `number` aligns right, `wide` takes the spare width, and `optional` is dimmed where rows are stacked. */
+  /**
+   * `number` aligns right, and `wide` takes the spare width. `optional` is dimmed when the table is so narrow that each row
+   * becomes a card.
+   */
   readonly kind?: 'number' | 'wide' | 'optional';
 }
 
 export interface TableProps<T> {
   readonly label: string;
   readonly columns: readonly Column<T>[];
-  /** All rows, which the table then pages itself. Pass either this or `paged`. */
+  /**
+   * All rows, which the table then splits into pages itself. Pass either this or `paged`, which loads one page at a time from the
+   * server.
+   */
   readonly rows?: readonly T[];
   readonly paged?: Paged<T>;
   readonly empty?: Content;
-  /** Needed where rows move and their cells have state. */
+  /** A stable key for each row. Needed if rows can change their order and their cells have state. */
   readonly rowKey?: (row: T) => string | number;
   /** Makes the first cell a link, and the row clickable. */
   readonly href?: (row: T) => string;
@@ -76,6 +82,7 @@ export function Pager(props: {
 }
 
 function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, rows: readonly T[]): View {
+  // A click on a row follows its link, unless the click was on a control or the user has selected text.
   const open = (event: MouseEvent, row: T): void => {
     const isControl = (event.target as Element).closest('a, button, input, select, summary, dialog') !== null;
     if (href !== undefined && !isControl && getSelection()?.isCollapsed !== false) navigate(href(row));

@@ -22,6 +22,8 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
   const point = points[chosen ?? -1];
   const most = Math.max(0, ...series.flatMap(({ value }) => points.map((one) => value(one) ?? 0)));
   const scaledHeight = (value: number): number => Math.max(2, (100 * value) / (most || 1));
+  // Each interval is 1 unit wide, and the chart is 100 units high. A line starts with a short dash, so that an isolated value is
+  // visible.
   const svgPath = (values: readonly (number | null)[]): string =>
     values
       .map((value, i) => {

@@ -17,6 +17,11 @@ export interface TimeScale {
   readonly timeAt: (share: number) => number;
 }
 
+/**
+ * Builds the axis for a set of bars. A period is idle if only waiting bars (`isWait`) cover it, or none. It becomes a gap if it
+ * is longer than `GAP_MS_MIN` and than twice the total busy time. If there would be more than `GAPS_MAX` gaps, the axis stays
+ * linear.
+ */
 export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean })[]): TimeScale {
   const totalLength = (intervals: readonly Interval[]): number => intervals.reduce((sum, { from, to }) => sum + to - from, 0);
   const end = bars.reduce((most, { to }) => Math.max(most, to), 0);
@@ -32,7 +37,8 @@ export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean
   const work = end - start - totalLength(idle);
   const long = idle.filter(({ from, to }) => work > 0 && to - from > Math.max(GAP_MS_MIN, 2 * work));
   const gaps = long.length > GAPS_MAX ? [] : long;
-  // Together the gaps take a quarter of the axis.
+  // Map the boundaries of the periods to positions. Periods alternate between normal ones, which keep their length, and gaps. The
+  // gaps together get a third of the length of the rest, which is a quarter of the axis.
   const rest = end - start - totalLength(gaps);
   const [times, places] = [[start, ...gaps.flatMap(({ from, to }) => [from, to]), end], [0]];
   for (let i = 1; i < times.length; i++)
@@ -46,6 +52,7 @@ export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean
   };
 }
 
+/** Piecewise linear interpolation over ascending `xs`. Outside their range, it returns the first or the last of `ys`. */
 function interpolate(x: number, xs: readonly number[], ys: readonly number[]): number {
   const i = xs.findIndex((one) => one >= x);
   return i <= 0 ? ys.at(i)! : ys[i - 1]! + ((ys[i]! - ys[i - 1]!) * (x - xs[i - 1]!)) / (xs[i]! - xs[i - 1]!);

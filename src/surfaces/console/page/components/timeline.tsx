@@ -8,6 +8,7 @@ import { type Tone, type View, formatInteger } from '../format.ts';
 import { timeScale } from './time-scale.ts';
 import './timeline.css';
 
+/** The number of lanes that are shown at first. "Show more" doubles it. */
 const LANES_PER_STEP = 200;
 const DEPTH_MAX = 8;
 
@@ -39,6 +40,7 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
   const [wanted, setShown] = useState(LANES_PER_STEP);
   const [folded, setFolded] = useState<readonly string[]>([]);
   const [now, [, redraw]] = [Date.now(), useState(0)];
+  // While a bar has no end, the chart is redrawn every second.
   const isOpen = lanes.some(({ bars }) => bars.some(({ to }) => to === null));
   useEffect(() => {
     const timer = isOpen ? setInterval(() => document.hidden || redraw(Date.now()), 1000) : undefined;
@@ -83,6 +85,7 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
       </div>
     );
   };
+  // Leave out the descendants of folded lanes, which are the deeper lanes that follow them.
   let hiddenBelow = Infinity;
   const unfolded = [...lanes.entries()].filter(([, lane]) => {
     if ((lane.depth ?? 0) > hiddenBelow) return false;

@@ -5,11 +5,15 @@ import { Store, useStore } from '../store.ts';
 import { toast } from './dialog.tsx';
 import './values.css';
 
+/**
+ * How much is shown before a "Show more" button: entries of an object or array, characters of a JSON string, and of plain text.
+ */
 const ENTRIES_PER_STEP = 100;
 const STRING_CHARS = 500;
 const TEXT_CHARS = 20_000;
 /** A remainder that is shorter than the "Show more" button is shown instead of the button. */
 const BUTTON_CHARS = 32;
+/** A nested JSON value starts expanded if it is less deep than this and has at most `OPEN_ENTRIES_MAX` entries. */
 const OPEN_DEPTH = 2;
 const OPEN_ENTRIES_MAX = 20;
 
@@ -104,6 +108,7 @@ function Copy({ text, label }: { readonly text: () => string; readonly label: st
   );
 }
 
+/** Changes every five seconds, so that relative times are redrawn. */
 const tick = new Store(0);
 setInterval(() => document.hidden || tick.set(tick.value + 1), 5000);
 const UNITS = [

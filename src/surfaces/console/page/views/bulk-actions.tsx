@@ -1,9 +1,16 @@
-/** The buttons that retry or drop all dead letters, or cancel all messages, that match a filter. */
+/**
+ * The buttons that retry or drop all dead letters, or cancel all messages, that match a filter.
+ *
+ * Each gives `BulkAction` a `plan` function, which asks the server what matches and describes it for a confirmation dialog. The
+ * dialog then calls the plan's `run` for each batch of targets. `run` returns `Tally`s, each a count with the text that follows
+ * it.
+ */
 import { Badge, endpoint, get, post, type Schema, type View, escapeInvisible, formatInteger } from '../ui.ts';
 import { BulkAction, type BulkPlan, type Tally } from './bulk-dialog.tsx';
 import { badge } from './fleets-parts.tsx';
 import type { LetterFilter, MessageFilter } from './search-filters.tsx';
 
+/** The text for each outcome that the server reports for a dead letter. It follows a count, as in "3 dropped, ...". */
 const DONE = {
   'handed-in': 'resubmitted. One that fails again becomes a new dead letter.',
   noted: 'will be retried when their fleet or run is started again.',

@@ -27,6 +27,10 @@ export interface Tally {
   readonly tone: 'ok' | 'idle' | 'bad';
 }
 
+/**
+ * What a bulk action will do. `verb` and `noun` form the title, as in "Retry 3 dead letters?", and `body` describes the effects.
+ * `run` acts on one batch of `targets`.
+ */
 export interface BulkPlan<T> {
   readonly verb: string;
   readonly noun: string;
@@ -69,6 +73,8 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
     Object.assign(control, { isStopped: true, isClosed: true });
     overlay.set(null);
   };
+  // Runs the remaining batches until the user stops. If the dialog was closed meanwhile, it throws, so that `useAction` reports
+  // the interruption in a toast.
   const work = async (): Promise<void> => {
     let at = done;
     for (control.isStopped = false; at < targets.length && !control.isStopped;) {

@@ -78,6 +78,7 @@ export function DeadLetterGroups({
   );
 }
 
+/** The card of one group. `pattern` is the error text that its dead letters have in common, and `example` is one actual error. */
 function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; readonly filter: LetterFilter }): View {
   const { count, place, agent, step, errorClass, pattern, example, users, retryPending, firstAt, lastAt } = group;
   return (

@@ -32,6 +32,7 @@ import {
 /** The ids of the graph's nodes for the fleet's inputs and outputs. No agent can have these names. */
 const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
 
+/** Whether the agent's 95th percentile latency exceeds its latency objective, `sloMs`. */
 const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? Infinity);
 
 export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; readonly rateOf: (of: Counts) => string }): View {
@@ -48,6 +49,8 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
     { id: INPUTS, label: 'Inputs and calls' },
     { id: OUTPUTS, label: 'Outputs' },
   ].filter(({ id }) => edges.some(({ from, to }) => from === id || to === id));
+  // A column with the number of the agent's messages in one state, linked to those messages. The state `approval` means held for
+  // approval.
   const number = (title: string, state: CountedState): Column<Agent> => ({
     title,
     kind: 'number',
@@ -94,6 +97,10 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
   );
 }
 
+/**
+ * Draws an edge wherever one agent emits a contract type that another accepts. A type comes from the `INPUTS` node if it is an
+ * input of the fleet, or if no agent emits it.
+ */
 function messageEdges({ agents, inputs, outputs }: Fleet): GraphEdge[] {
   const emitted = agents.flatMap((agent) => agent.outputs);
   const outside = agents.flatMap((agent) => agent.inputs).filter((type) => inputs.includes(type) || !emitted.includes(type));
@@ -106,6 +113,7 @@ function messageEdges({ agents, inputs, outputs }: Fleet): GraphEdge[] {
   );
 }
 
+/** Shows the usage against the limit. `limit.perMs` is the length of the budget's window, if it has one. */
 function renderBudget({ budget }: Agent): View | null {
   if (budget?.limit == null) return null;
   const { limit, used, exhausted, resumesAt } = budget;

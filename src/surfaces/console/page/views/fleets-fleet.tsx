@@ -78,6 +78,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
  * Returns a function that formats the completions per second of the fleet or an agent, from the counts in the last few responses.
  */
 function useRates(fleet: Fleet | undefined): (of: Counts) => string {
+  // The responses of the last `RATE_WINDOW_MS`, oldest first. `readAt` is when the server read the counts.
   const seen = useRef<Fleet[]>([]);
   if (fleet !== undefined && seen.current.at(-1) !== fleet)
     seen.current = [
@@ -93,6 +94,7 @@ function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   };
 }
 
+/** The figures for cost and tokens. With a limit, a figure shows how much of it is `used`, and otherwise the `total` so far. */
 function budgetStats(budget: Fleet['budget']): Stat[] {
   const { limit = null, used = { usd: 0, tokens: 0 }, total = used } = budget ?? {};
   const per = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;

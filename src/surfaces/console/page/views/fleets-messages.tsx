@@ -36,6 +36,7 @@ export function Messages({
   const rows = messages.data?.items ?? [];
   const agents = fleet?.agents ?? [];
   const types = [...new Set(agents.flatMap(({ inputs }) => inputs))].toSorted();
+  // Show the short names of the contract types, unless two of them would be the same.
   const typeLabel = new Set(types.map(shortType)).size === types.length ? shortType : String;
   const actions = (
     <>
@@ -72,6 +73,7 @@ export function Messages({
 }
 
 export function SendMessage({ fleet }: { readonly fleet: Fleet }): View {
+  // `Action` passes a comment, which this dialog does not have, and the values of the inputs in `SendFields`.
   const send = async (_: string, { contract = '', data = '', key = '' }: Readonly<Record<string, string>>): Promise<void> => {
     const body = { contract, data: parseJson(data) };
     const { id } = await post(
@@ -100,6 +102,7 @@ function SendFields({ fleet }: { readonly fleet: string }): View {
   const contracts = useData(endpoint('/fleets/{fleet}/contracts', { fleet, limit: 500 }));
   const [chosen, choose] = useState('');
   const fields = ({ items }: NonNullable<typeof contracts.data>): View => {
+    // Only the fleet's inputs and the contracts that its agents offer to callers can be sent.
     const accepted = items.filter(({ roles }) => roles.includes('input') || roles.includes('offer'));
     const current = accepted.find(({ type }) => type === chosen) ?? accepted[0];
     return (

@@ -1,4 +1,7 @@
-/** The page of a message: what it waits for, and a waterfall chart of its input and everything that the input caused. */
+/**
+ * The page of a message: what it waits for, and a waterfall chart of the input that it belongs to and of everything that this
+ * input caused. `correlation` is the id of that input. The query parameter `event` selects the event that the side panel shows.
+ */
 import {
   Action,
   Badge,
@@ -34,6 +37,7 @@ type History = Schema<'MessageTimeline'>;
 type DeadLetter = History['deadLetters'][number];
 
 const FINAL = ['completed', 'failed', 'cancelled'];
+/** The kinds of wait that are highlighted, because a person may have to act. */
 const NEEDS_PERSON = ['approval', 'halt', 'stopped', 'breaker', 'budget'];
 const WAITS_SHOWN = 5;
 
@@ -42,9 +46,12 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
   const unreachable = whyUnreachable(useData(endpoint('/fleets/{fleet}', { fleet }), 10_000).data);
   const { data } = history;
   const body = (all: History): View => {
+    // A handler can run several times in one attempt, for example after a sleep. Show those runs as one event.
     const events = mergeRuns(all.items);
+    // Leave out a dead letter whose caller is a dead letter too (`callee`), because retrying the caller continues both.
     const letters = all.deadLetters.filter(({ callee }) => !callee);
     const failures = letters.flatMap(({ event }) => event ?? []);
+    // The selected event: the one in the URL, else a failure, else the last model call, else this message, else the first event.
     const current =
       [...events, ...failures].find((event) => event.id === query['event']) ??
       failures.find(({ message }) => message === id) ??
@@ -123,6 +130,7 @@ function summary({ key, user, attributes, status, cost, correlation, idempotency
   );
 }
 
+/** Lists what the message waits for. `behind` has the ids of the messages that hold it up. */
 function waitNotice(fleet: string, waits: History['waits']): View {
   const line = ({ kind, agent, reason, until, behind }: History['waits'][number]): View => (
     <p>
@@ -183,12 +191,17 @@ function failureNotice(letter: DeadLetter, isOpen: boolean): View {
   );
 }
 
+/**
+ * The retry button. `resumes` means that a retry continues at the failed step. The result `noted` means that the fleet is not
+ * running.
+ */
 function retry({ ledger, key, resumes }: DeadLetter, kind?: 'primary'): View {
   const retried = ({ done }: { done: string }): string =>
     done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
   return retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried, kind });
 }
 
+/** The buttons of an unfinished message. `awaited` has the names of the signals that its handlers wait for. */
 function actions(fleet: string, { correlation: id, awaited }: History, disabled: string | false): View {
   const signal = (_: string, { name = '', data = '' }: Readonly<Record<string, string>>): Promise<{ received: boolean }> =>
     post(

@@ -70,6 +70,10 @@ function scopeName(scope: string): string {
     .replace(/^mesh$/, 'The mesh');
 }
 
+/**
+ * The button that lifts a halt. A halt that is not `resumable` here is permanent, or must be lifted with the command `halt.next`.
+ * In the response, `over` means that the halt is lifted, and `still` lists other halts that remain.
+ */
 export function Resume({ halt }: { readonly halt: Halt }): View {
   if (!halt.resumable) return halt.next === '' ? <span class="dim">This halt is permanent.</span> : <code>{halt.next}</code>;
   type Resumed = Schema<'ResumeHaltResponse'>;
@@ -131,7 +135,11 @@ function HaltButton(): View {
   );
 }
 
-/** The halt button does not wait for the plan, because a halt must work even while the plan cannot be read. */
+/**
+ * The form for ordering a halt, and afterwards its report. `first` is the initial scope. The *plan* is the server's preview of
+ * whom the halt would reach and who could lift it. The halt button does not wait for the plan, because a halt must work even
+ * while the plan cannot be read.
+ */
 function HaltDialog({ first, close }: { readonly first: string; readonly close: () => void }): View {
   const [scope, setScope] = useState(first);
   const [level, setLevel] = useState<'REDUCING' | 'HALTED'>('HALTED');
@@ -207,6 +215,10 @@ function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }
   return <p class="dim halt-plan">{`${reachText} ${resume}`}</p>;
 }
 
+/**
+ * Lists each host's answer. `left` is what it could not stop, and `everybody` means that all acknowledged and nothing is left
+ * running.
+ */
 function reportText({ id, everybody, answers, warnings }: Report): Content {
   const acknowledged = answers.filter(({ state }) => state === 'acknowledged').length;
   const summary = answers.length === 0 ? 'Nothing was running.' : `${acknowledged} of ${answers.length} acknowledged.`;

@@ -1,4 +1,7 @@
-/** One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. */
+/**
+ * One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. An `Action` is a button
+ * that needs a `role`, shows the dialog `confirm`, calls `run`, and then shows `done` in a toast.
+ */
 import {
   Action,
   Badge,
@@ -81,7 +84,10 @@ function Card(
   );
 }
 
-/** Binds a keyboard shortcut to a button. The key presses it while its card has the focus. */
+/**
+ * Marks a button for a keyboard shortcut. `inbox.tsx` clicks the button when `key` is pressed while the button's card has the
+ * focus.
+ */
 function keyed(key: string, button: View): View {
   return (
     <span class="inbox-key" data-key={key}>
@@ -101,6 +107,10 @@ function timeline(fleet: string | null, correlation: string | null): Content {
   return fleet !== null && correlation !== null && <a href={link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>;
 }
 
+/**
+ * A message that a policy holds. A large message comes without its `data`, which is loaded on request and must be shown before it
+ * can be approved. The decision includes the item's `hash`, so that it applies to the message that was shown.
+ */
 function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const { id, hash, fleet, agents, reason, type } = item;
   const [isAsked, ask] = useState(false);
@@ -176,6 +186,11 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   );
 }
 
+/**
+ * `audience` is the address of the receiver, and an empty `type` means that a timer failed. `resumes` means that a retry
+ * continues at the failed step, so a restart from the beginning is offered too. The result `noted` means that the retry waits for
+ * the host's next start.
+ */
 function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'dead-letter' }>): View {
   const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } = item;
   const address = path`/dead-letters/${host}/${key}`;
@@ -241,6 +256,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   );
 }
 
+/** Memories that contradict each other. Each of the `sides` is one statement, with a confidence from 0 to 1000. */
 function ConflictCard({ item: { memory, id, scope, about, question, sides }, since }: Props<Conflict>): View {
   const resolve = (verdict: { text: string } | { take: 'both' } | { side: number }): Promise<unknown> =>
     post('/memory-conflicts/{memory}/{conflict}/resolve', { memory, conflict: id }, verdict);
@@ -316,6 +332,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
   );
 }
 
+/** Identifies a task, which belongs either to a run or to a coding agent of a fleet. */
 function nameTask({ fleet, agent, run, task }: Schema<'Question' | 'HeldChange'>): TaskName {
   return fleet === undefined ? { run, task } : { fleet, agent, task };
 }
@@ -386,6 +403,7 @@ function HaltCard({ item, since }: Props<Halt>): View {
   );
 }
 
+/** The severity `page` is the urgent one. */
 function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } }: Props<Schema<'Alert'>>): View {
   const about = (
     <>
@@ -409,6 +427,7 @@ function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } 
   );
 }
 
+/** Reports a source of inbox items that could not be read. */
 function UnreadableCard({ item }: Props<{ readonly detail: string }>): View {
   return (
     <Card label="Unreadable" tone="bad" title="The inbox may be incomplete">

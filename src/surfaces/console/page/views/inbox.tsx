@@ -41,6 +41,7 @@ export const INBOX: Area = {
 
 function InboxView({ query }: ViewProps): View {
   const kind = [...KINDS.keys()].find((one) => one === query['kind']) ?? '';
+  // Dead letters are normally left out of the list and shown grouped by cause. The query parameter `each` lists them one by one.
   const isGrouped = query['each'] === undefined;
   const inbox = usePaged(endpoint('/inbox', { kind, without: isGrouped && 'dead-letter' }), { pace: 'live', limit: 25 });
   const latest = useRef<Inbox | undefined>(undefined); // keeps the counts while another tab loads
@@ -102,6 +103,10 @@ function canWait(entry: Schema<'InboxItem'>): boolean {
   return entry.kind === 'conflict' || (entry.kind === 'alert' && entry.item.severity === 'ticket');
 }
 
+/**
+ * Clicks the button that the focused card has marked for this key. The key `a` also focuses the card's answer field, if it has
+ * one.
+ */
 function press(key: string): void {
   const card = document.activeElement?.closest('.inbox-card');
   if (key === 'a') card?.querySelector('textarea')?.focus();

@@ -35,6 +35,7 @@ import {
 } from '../ui.ts';
 import { entryLink, type Ledger, nothingFound } from './records.tsx';
 
+/** The kinds of ledger entry that the filter offers. */
 const KINDS =
   'decision activity.intent activity.outcome effect cost halt config input.refused erasure checkpoint membership host.started host.stopped clock.stepped split-view';
 const TRAIL = ['Ledger', link('/ledger')] as const;
@@ -59,7 +60,7 @@ function Ledgers(): View {
           <Badge tone="bad">unreadable</Badge> {escapeInvisible(unreadable)}
         </>
       );
-    // An imported fleet has two ledgers with one name.
+    // A fleet that was migrated into PostgreSQL has two ledgers with one name. A ledger is `sound` if it passed verification.
     const checked = verification?.ledgers.filter((one) => one.name === name) ?? [];
     if (checked.length === 0) return <span class="dim">not verified</span>;
     if (checked.some(({ sound }) => !sound)) return <Badge tone="bad">failed</Badge>;
@@ -159,6 +160,7 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
   );
 }
 
+/** Shows one entry. Its `cause` is a correlation id, which links to the related entries. */
 function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>): View {
   const entry = useData(endpoint('/ledgers/{ledger}/entries/{index}', { ledger, index }));
   const list = path`/ledger/${ledger}`;
