@@ -1,7 +1,14 @@
 /** The colours of the console and the HTML report, for the light and the dark theme. */
 import { SHADES } from './page/cells.ts';
 
-/** The light and the dark value of each CSS custom property. */
+/**
+ * The light and the dark value of each CSS custom property.
+ *
+ * `bg`, `panel` and `raise` are backgrounds, `line` is for borders, and `ink` is for text. The state colours are named after the
+ * states of mesh agents and circuit breakers, but are used everywhere: `ready` is healthy, `transit` is in progress, and `open`
+ * is a failure. `X-ink` is text in the colour X, and `on-X` is text on it. `new` and `old` mark added and removed lines of a
+ * diff.
+ */
 export const TOKENS: Readonly<Record<string, readonly [light: string, dark: string]>> = {
   bg: ['#f6f8f9', '#0a0d10'],
   panel: ['#ffffff', '#10151a'],
@@ -31,10 +38,16 @@ export const TOKENS: Readonly<Record<string, readonly [light: string, dark: stri
   'old-word': ['#d5dbdf', '#333d45'],
 };
 
-/** The colour token for each state of a mesh agent, by state number: ready, transit, conflict, frozen, lost and person. */
+/**
+ * The colour token for each state of a mesh agent, indexed by state number. The states are ready, transit, conflict, frozen, lost
+ * and person. A lost agent uses the token `ghost`, and a person uses the token `lost`.
+ */
 const COLORS = ['ready', 'transit', 'conflict', 'frozen', 'ghost', 'lost'] as const;
 
-/** The `#rrggbb` colour for each palette index of the mesh map (`cellMap`). `theme` is 0 for light and 1 for dark. */
+/**
+ * The `#rrggbb` colours of the mesh map's pixels: the background, and then `SHADES` shades for each agent state. `theme` is 0 for
+ * light and 1 for dark.
+ */
 export function palette(theme: 0 | 1): readonly string[] {
   const bg = TOKENS['bg']![theme];
   return [
@@ -50,6 +63,7 @@ export function palette(theme: 0 | 1): readonly string[] {
   ];
 }
 
+/** Blends two `#rrggbb` colours. `share` is the weight of the first, from 0 to 1. */
 function mix(color: string, other: string, share: number): string {
   const part = (text: string, at: number): number => Number.parseInt(text.slice(at, at + 2), 16);
   return `#${[1, 3, 5]

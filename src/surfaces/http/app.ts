@@ -14,6 +14,7 @@ import { API_PREFIX, type ApiRequest, type Route } from './route.ts';
 import { Snapshots } from './snapshots.ts';
 import { maskFor } from './masking.ts';
 
+/** How often the credentials of an open request, such as a stream, are checked again. */
 const RECHECK_MS = 30_000;
 const ANONYMOUS: Person = { name: 'anonymous', roles: [], how: 'token' };
 const HEADERS = {
@@ -24,7 +25,10 @@ const HEADERS = {
   'Cache-Control': 'no-store',
 };
 
-/** What a mount receives. Its handlers run behind the checks of `access`, and their errors become problem details. */
+/**
+ * What a `Mount` receives to add its routes. They run behind the middleware of `access`, and their errors are sent as RFC 9457
+ * problem details.
+ */
 export interface MountPoint {
   readonly app: Hono<HttpEnv>;
   readonly context: ApiContext;
@@ -78,6 +82,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
   let document: object | undefined;
   app.get('/openapi.json', (http) => http.json((document ??= buildOpenApi(routes, context.surface.versions.skein))));
   for (const mount of options.mounts) await mount(point);
+  // No route matched. Serve a static file of the console if there is one, and otherwise answer 404 or 405.
   app.all('*', async (http) => {
     const { method, path } = http.req;
     const asset = ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await findAsset(path) : null;
@@ -99,6 +104,10 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
   return app;
 }
 
+/**
+ * Authenticates and validates a request, calls the route's handler, and answers in one of three forms: as JSON, as a stream of
+ * repeated responses if the route is `live` and the client accepts events, or as the handler's own events if the route `streams`.
+ */
 async function handleRoute(
   route: Route,
   http: Http,
@@ -118,6 +127,7 @@ async function handleRoute(
     headers: readFields(route.headers, 'a header', (name) => http.req.header(name)),
     body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
   };
+  // For a caller who may only view, `mask` hides the encrypted fields of the response. It is null for other callers.
   const mask = route.role === 'anyone' ? null : maskFor(person, point.context, http.req.param('fleet'));
   const serialize = async (value: unknown): Promise<string> => {
     const json = JSON.stringify(mask === null ? value : await mask(value));
@@ -133,6 +143,7 @@ async function handleRoute(
       'X-Accel-Buffering': 'no',
     });
 
+  // `snapshots` polls the handler once for all clients with the same route, parameters and masking, and sends each change.
   if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
     const read = async (watched: AbortSignal): Promise<string> => {
       try {
@@ -167,6 +178,7 @@ function withoutExtraFields(schema: object): object {
   );
 }
 
+/** Returns a signal that is aborted when the response closes. Also closes the response if its credentials become invalid. */
 function requestLifetime(http: Http, access: Access): AbortSignal {
   const { outgoing } = http.env;
   if (outgoing.destroyed) return AbortSignal.abort();

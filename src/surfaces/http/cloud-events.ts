@@ -1,4 +1,7 @@
-/** Reads CloudEvents 1.0 from a request in the binary, structured or batch mode of the HTTP binding. */
+/**
+ * Reads CloudEvents 1.0 from an HTTP request. In *structured* mode the body is one event as JSON, and in *batch* mode it is an
+ * array of events. In *binary* mode the attributes are `ce-` headers, and the body is the event's data.
+ */
 import { isUtf8 } from 'node:buffer';
 import type { Static } from 'typebox';
 import { PAYLOAD_BYTES_MAX } from '../../core/kernel/index.ts';
@@ -40,6 +43,7 @@ export async function readCloudEvents(http: Http): Promise<readonly CloudEvent[]
   return [{ ...event, data: parseEventData(text, type) }];
 }
 
+/** Fills in the event's `data`, decoding `data_base64` if that is what the sender used. */
 function withData(event: CloudEvent): CloudEvent {
   const { data = {}, data_base64: encoded, datacontenttype } = event;
   if (typeof encoded !== 'string') return { ...event, data };

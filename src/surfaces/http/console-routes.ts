@@ -1,7 +1,6 @@
 /**
- * The console's two routes outside `/api/v1`. `GET /live` streams the state of the newest run and of the mesh as NDJSON.
- * `POST /act` runs a command that restricts or heals, such as `halt`, `freeze` or `heal`, and replies with lines of text
- * (`says`).
+ * The console's two routes outside `/api/v1`. `GET /live` streams the state of one run (by default the newest) and of the mesh as
+ * newline-delimited JSON. `POST /act` runs a command that stops or repairs work, such as `halt`, `freeze` or `heal`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { callMesh, type MeshCommandReply } from '../../features/mesh/index.ts';
@@ -20,8 +19,10 @@ import { liveMesh } from './routes/mesh.ts';
 
 const POLL_MS = 500;
 const LIST_MS = 5000; // listing the runs is slow, because it reads the file of each
+/** The body of `POST /act`: a command with its argument. With `plan`, `heal` and `freeze` only describe what they would do. */
 const Act = Type.Object({ args: Type.Array(Type.String()), plan: Type.Optional(Type.Boolean()) });
 
+/** The result of a command. `says` has its lines of output, and `next` suggests what to run next. */
 interface CommandReply {
   readonly ok: boolean;
   readonly says: readonly string[];
@@ -49,6 +50,7 @@ export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint
   });
 }
 
+/** Wraps `read` so that its result for each key is reused for `ms` milliseconds. */
 function cached<T>(ms: number, read: (key: string) => Promise<T>): (key: string) => Promise<T> {
   const known = new Map<string, { readonly at: number; readonly value: Promise<T> }>();
   return (key) => {
@@ -70,6 +72,10 @@ async function readLiveState(context: ApiContext, runs: readonly RunRow[], wante
   return { repository: repository.repository, mesh, runs, run, halts: halts.ok ? halts.value : [] };
 }
 
+/**
+ * Runs one command for `POST /act`. `say`, `heal` and `freeze` go to the mesh, and `halt` and `reduce` order a halt of that
+ * level.
+ */
 async function act(
   context: ApiContext,
   person: Person,
@@ -77,6 +83,7 @@ async function act(
   plan: boolean,
 ): Promise<CommandReply> {
   const place = findProjectRoot(context.surface.cwd);
+  // `say` passes on a sentence in plain language. With `tightens`, the sentence may stop work but not resume it.
   if (verb === 'say') return toCommandReply(await callMesh(place, { verb, text: argument, tightens: true }));
   if (verb === 'heal' || verb === 'freeze') return toCommandReply(await callMesh(place, { verb, target: argument, plan }));
   if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(argument))

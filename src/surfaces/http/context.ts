@@ -8,8 +8,9 @@ import type { Surface } from '../shared/surface.ts';
 import type { Person } from './person.ts';
 import { ApiError, problemToApiError, unwrap } from './errors.ts';
 
+/** The most CLI commands that may run at once on behalf of requests. */
 const COMMANDS_MAX = 16;
-const GIT_RETRY_MS = 5_000; // each search for a repository starts git
+const GIT_RETRY_MS = 5_000; // how long to remember that there is no repository, because each search starts git
 
 export interface ContextOptions {
   /** The process environment. Its `cwd` selects the repository and the mesh. */
@@ -17,7 +18,7 @@ export interface ContextOptions {
   /** The absolute path of the state directory, which need not exist. */
   readonly home: string;
   readonly cluster?: ClusterSettings;
-  /** False if the repository of `cwd` has nothing to do with `home`. */
+  /** False if the git repository around `cwd` is unrelated to the state directory `home`, so that its runs must not be served. */
   readonly hasRuns?: boolean;
 }
 
@@ -26,14 +27,14 @@ export interface ApiContext {
   readonly home: string;
   /** The state directory and its cluster, for the functions of `operations/`. */
   readonly deployments: Deployments;
-  /** The runs of the git repository, or null outside one. */
+  /** The handle to all runs of the git repository (`Fleet` is the name of its type), or null outside a repository. */
   repository(): Promise<Fleet | null>;
   /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
   fleet(name: string): Promise<FleetConnection>;
   /**
-   * Runs the `skein` CLI on this state directory, as for landing and approving changes, with the person's name in
-   * `SKEIN_ON_BEHALF_OF`. Returns the command's JSON document, or throws its error as an `ApiError`. Pass a client's text only as
-   * `--flag=value`, after `--`, or as `stdin`.
+   * Runs the `skein` CLI as a child process on this state directory, for example to land or approve a change. The person's name
+   * is passed in `SKEIN_ON_BEHALF_OF`. Returns the command's JSON document, or throws its error as an `ApiError`. Pass a client's
+   * text only as `--flag=value`, after `--`, or as `stdin`, so that it cannot be read as a flag.
    */
   command<T = unknown>(person: Person, args: readonly string[], stdin?: string): Promise<T>;
   /**
@@ -52,6 +53,7 @@ export function openContext({
   const { cwd, openFleet: openRepository } = surface;
   const deployments = new Deployments({ cwd, env: surface.env, home, create: true, hasRuns, cluster, openRepository });
   const calls = new Calls(surface.cwd);
+  // The environment of those child processes, without the server's own secrets.
   const env = {
     ...surface.env,
     SKEIN_API_TOKEN: undefined,

@@ -17,7 +17,10 @@ export const ProblemDetails = Type.Object({
 });
 export type ProblemDetails = Static<typeof ProblemDetails>;
 
-/** An error whose status and text reach the client, as those of a `SkeinError` do. Any other error is a 500 without details. */
+/**
+ * An error whose status and text are sent to the client. A `SkeinError` and a `ProblemError` are converted to it. Any other error
+ * becomes a 500 without details.
+ */
 export class ApiError extends Error {
   readonly problem: ProblemDetails;
 
@@ -35,6 +38,7 @@ export function notFound(detail: string): ApiError {
 
 const STATUS_OF_KIND: Readonly<Record<Problem['kind'], number>> = { usage: 400, policy: 403, missing: 404, refused: 409 };
 
+/** Converts a `Problem`, the failure that operations and CLI commands report. Its `what` is the error message. */
 export function problemToApiError(problem: Problem): ApiError {
   return new ApiError(STATUS_OF_KIND[problem.kind], problem.kind, problem.what, problem);
 }
@@ -45,6 +49,7 @@ export function unwrap<T>(outcome: Outcome<T>): T {
   throw problemToApiError(outcome.problem);
 }
 
+/** The HTTP status for each code of a `SkeinError`. Other codes get 503 if the error is retryable, and otherwise 409. */
 const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
   Object.entries({
     400: ['invalid-option'],

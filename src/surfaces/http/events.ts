@@ -6,9 +6,9 @@
 const HEARTBEAT_MS = 15_000; // below the idle timeouts of common proxies
 
 export interface ServerEvent<T = unknown> {
-  /** Default: `message`. */
+  /** The event's type. Default: `message`. */
   readonly event?: string;
-  /** A client that reconnects sends the last one as `Last-Event-ID`. */
+  /** The event's id. A client that reconnects sends the last id that it received as `Last-Event-ID`. */
   readonly id?: string | number;
   /** An event without data only advances the client's `Last-Event-ID`. */
   readonly data?: T;
@@ -38,6 +38,8 @@ export function toResponseStream(
     next = result;
     wake();
   };
+  // Sends the next chunk, or a heartbeat if none arrives in time. After a heartbeat the read from `source` is still pending
+  // (`isPulling`), so the next call waits for that read instead of starting another.
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
     if (!isPulling) source.next().then(arrive, () => arrive({ done: true, value: undefined }));
     isPulling = true;

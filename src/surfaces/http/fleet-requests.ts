@@ -31,8 +31,8 @@ export function idempotencyKeyHeader(headers: { readonly 'idempotency-key'?: str
 }
 
 /**
- * Sends a request to a fleet with a timeout. A fleet can keep a sender waiting while its queue is full, or its partition has no
- * node.
+ * Sends a request to a fleet with a timeout. Without one, a request could wait indefinitely while the fleet's queue is full or
+ * while no node holds the partition that it needs.
  */
 export async function askFleet<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
   const timeout = new AbortController();
@@ -45,11 +45,12 @@ export async function askFleet<T>(fleet: FleetConnection, request: FleetRequest,
   }
 }
 
+/** The low-level interface for looking up and signalling the fleet's messages, with the timeout of `askFleet`. */
 export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAccess {
   return remoteAccess((request) => askFleet(fleet, request, signal));
 }
 
-/** The fleet's methods for observing messages, with the timeout of `askFleet`. */
+/** The methods that describe a message, find messages and complete a callback, with the timeout of `askFleet`. */
 export function fleetMessageMethods(
   fleet: FleetConnection,
   signal: AbortSignal,
@@ -68,24 +69,30 @@ export async function resolveContractType(
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
     typeNamed(typeOrName, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);
   const known = find(fleet.fleet);
-  // The nodes of a cluster may have been upgraded since the connection was made.
+  // If the name is not in the description from when the connection was made, fetch a new description. The nodes of a cluster may
+  // have been upgraded since then.
   const found = known.ok ? known : find(await fleet.request({ op: 'describe' }));
   if (found.ok) return found.value;
   throw new ApiError(422, 'unknown-contract', found.problem.what, found.problem);
 }
 
+/** A message to send to a fleet, with its options. */
 export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user'> {
+  /** When to deliver it, in milliseconds since the epoch. */
   readonly at?: number | undefined;
   readonly contract: string;
   readonly data: unknown;
+  /** The name of the caller on whose behalf it is sent. */
   readonly person: string;
+  /** The idempotency key. */
   readonly key?: string | undefined;
+  /** The idempotency key to use if neither `key` nor the contract gives one. */
   readonly defaultKey?: string | undefined;
   readonly traceparent?: string | undefined;
   readonly tracestate?: string | undefined;
 }
 
-/** Resolves once the message is durable. */
+/** Sends a message, and resolves once it is durable. Throws 422 if its key or id was already used with different data. */
 export async function sendMessage(
   fleet: FleetConnection,
   { contract, data, key, ...more }: Sending,
@@ -104,6 +111,7 @@ export async function sendMessage(
 
 const waiters = new WeakMap<FleetConnection, ResultWaiters>();
 
+/** The object through which requests wait for the results of messages. All requests to one fleet share it. */
 export function resultWaiters(fleet: FleetConnection): ResultWaiters {
   if (!waiters.has(fleet)) waiters.set(fleet, new ResultWaiters(fleet));
   return waiters.get(fleet)!;

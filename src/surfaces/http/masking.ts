@@ -1,21 +1,25 @@
-/** Hides the fields that contracts list as `encrypted` from people who may only view, in the response of any route. */
+/**
+ * Masks sensitive data in the response of any route. A contract can list fields as `encrypted`, and people who have only the
+ * viewer role must not see their values.
+ */
 import { isPlainObject, type Json } from '../../core/kernel/index.ts';
 import { withoutEncrypted } from '../../features/fleet/inspect/values.ts';
 import type { ApiContext } from './context.ts';
 import type { Person } from './person.ts';
 
-/** The properties of responses that hold a fleet's data. */
+/** The names of the response properties that hold data from a fleet's messages, and so may contain encrypted fields. */
 const PAYLOADS = new Set(['data', 'result', 'status', 'attributes']);
 
 export type Mask = (response: unknown) => Promise<unknown>;
 
 /**
- * The function that masks a response for this person. Returns null for an operator, whose programs need results, and for an
- * approver, who has to see what is approved.
+ * Returns the function that masks a response for this person, or null if they may see everything. Operators may, because their
+ * programs need results. Approvers may, because they have to see what they approve. `pathFleet` is the fleet that the URL names.
  */
 export function maskFor({ roles }: Person, { deployments }: ApiContext, pathFleet: string | undefined): Mask | null {
   if (roles.includes('operator') || roles.includes('approver')) return null;
   return async (response) => {
+    // The names of the encrypted fields of each fleet, read at most once per response.
     const fields = new Map<string, Promise<readonly string[]>>();
     const read = async (fleet: string): Promise<readonly string[]> =>
       (await (await deployments.forFleet(fleet)).fleet(fleet))?.outline.encrypted ?? [];
@@ -24,6 +28,8 @@ export function maskFor({ roles }: Person, { deployments }: ApiContext, pathFlee
       const names = await fields.get(fleet)!;
       return names.length === 0 ? payload : withoutEncrypted(payload as Json, names);
     };
+    // Copies the response recursively. A payload belongs to the fleet that the nearest enclosing `fleet` property names, or else
+    // to `pathFleet`.
     const visit = async (value: unknown, outer: string | undefined): Promise<unknown> => {
       if (Array.isArray(value)) return Promise.all(value.map((one) => visit(one, outer)));
       if (!isPlainObject(value)) return value;

@@ -4,12 +4,15 @@ import { assert } from '../../core/kernel/index.ts';
 
 type Schema = Record<string, unknown>;
 
+/**
+ * Collects the schemas for the document's `components`, and converts them from TypeBox's output to what client generators expect.
+ */
 export class NamedSchemas {
   readonly #schemas = new Map<string, Schema>();
 
   /**
-   * Copies a schema, and replaces every part that has a title with a reference. `name` is used if the outermost schema has no
-   * title.
+   * Copies a schema. Every part that has a title is stored here and replaced with a `$ref`. `name` serves as the title of the
+   * outermost schema if that has none.
    */
   refer(given: object, name?: string): object {
     const { patternProperties, default: fallback, ...schema } = given as Schema;
@@ -22,6 +25,7 @@ export class NamedSchemas {
     // TypeBox writes a record as a pattern that every key matches, which most generators ignore.
     if (patterns.length === 1 && patterns[0]![0] === '^.*$') schema['additionalProperties'] = patterns[0]![1];
     else if (patterns.length > 0) schema['patternProperties'] = patternProperties;
+    // Convert the nested schemas in the same way.
     for (const [keyword, value] of Object.entries(schema)) {
       if (typeof value !== 'object' || value === null) continue;
       if (keyword === 'properties' || keyword === 'patternProperties')

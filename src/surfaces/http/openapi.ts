@@ -28,13 +28,18 @@ export function buildOpenApi(routes: readonly Route[], version: string): object 
   };
 }
 
+/**
+ * The OpenAPI operation for one route. A route that `streams` answers only with server-sent events. A `live` route answers with
+ * JSON, or on request repeats that JSON as events. `consumes` lists the media types of a body that the handler reads itself.
+ */
 function describeOperation(
   { id, path, summary, role, params, query, headers, body, consumes, response, ...route }: Route,
   schemas: NamedSchemas,
 ): object {
   const name = id[0]!.toUpperCase() + id.slice(1);
   const data = schemas.refer(response, `${name}${route.streams ? 'Event' : 'Response'}`);
-  // Generators type a response as the union of its media types, so a live route's stream has the schema of its events.
+  // Client generators type a response as the union of all its media types. So the event stream of a live route is given the same
+  // schema as its JSON, which keeps that union a single type.
   const content = route.streams
     ? { 'text/event-stream': { schema: { type: 'string' }, 'x-event-data': data } }
     : { 'application/json': { schema: data }, ...(route.live !== undefined && { 'text/event-stream': { schema: data } }) };

@@ -32,7 +32,10 @@ export function decodeCursor<T extends TSchema>(cursor: string | undefined, sche
 type Key = readonly (string | number)[];
 const Key = Type.Array(Type.Union([Type.String(), Type.Number()]));
 
-/** One page of a list in memory, ascending by a unique key such as `[-at, id]`. Items may come and go between pages. */
+/**
+ * Returns one page of a list that is in memory. The items are sorted ascending by `sortKey`, which must be unique, such as
+ * `[-time, id]` for the newest first. The cursor holds the last key, so items may be added or removed between pages.
+ */
 export function paginate<T>(
   all: readonly T[],
   { cursor, limit = PAGE_SIZE }: { readonly cursor?: string; readonly limit?: number },

@@ -22,7 +22,8 @@ export function hasRole({ roles }: Person, role: Role): boolean {
 }
 
 /**
- * Escapes a name to at most 100 printable ASCII characters without spaces or parentheses. Different texts give different names.
+ * Converts text to a name for the ledger: at most 100 printable ASCII characters, without spaces or parentheses. Other characters
+ * are percent-encoded, and a longer name is cut and ends in a hash, so different texts give different names.
  */
 export function recordedName(text: string): string {
   const name = text.replaceAll(/[^!-~]|[%()~]/gu, (char) => Buffer.from(char).toString('hex').replaceAll(/../g, '%$&'));

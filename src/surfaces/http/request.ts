@@ -23,12 +23,14 @@ export function violations(schema: TSchema, value: unknown): string[] {
   return Errors(schema, value)[1].map(({ instancePath, message }) => `${instancePath || '/'} ${message}`);
 }
 
+/** Returns the value if it matches the schema, and otherwise throws an `ApiError`. `what` names the value in the error. */
 export function validated(schema: TSchema, value: unknown, what: string, status = 400): unknown {
   const details = violations(schema, value);
   if (details.length === 0) return value;
   throw new ApiError(status, 'invalid-request', `${what} is invalid: ${details[0]}`, { details });
 }
 
+/** Reads and validates the query. Unknown parameters are rejected, and only array parameters may be repeated. */
 export function readQuery(http: Http, schema: TObject | undefined): unknown {
   const fields: Readonly<Record<string, Shape>> = schema?.properties ?? {};
   const entries = Object.entries(http.req.queries()).map(([name, values = []]) => {
@@ -94,6 +96,7 @@ export function parseJson(text: string): unknown {
   }
 }
 
+/** The part of a field's JSON Schema that is needed to convert its text. */
 interface Shape {
   readonly type?: unknown;
   readonly items?: Shape;

@@ -20,32 +20,33 @@ export interface ApiRequest<P = unknown, Q = unknown, H = unknown, B = unknown> 
   readonly http: Http;
 }
 
+/** A route without its handler. The type parameters are the schemas of its path parameters, query, headers, body and response. */
 interface Operation<P, Q, H, B, R> {
   /** The OpenAPI operation id, such as `sendMessage`. */
   readonly id: string;
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  /** Below `/api/v1`, such as `/fleets/:fleet`. A client percent-encodes a slash in a parameter. */
+  /** The path below `/api/v1`, such as `/fleets/:fleet`. A client percent-encodes a slash in a parameter. */
   readonly path: string;
   readonly summary: string;
   /**
-   * The required role. With `anyone`, the handler checks a secret of its own, and the query is ignored, because a webhook's
-   * sender may add one.
+   * The role that the caller needs. With `anyone`, there is no authentication, and the handler must check a secret of its own.
+   * The query is then ignored, because the sender of a webhook may add parameters.
    */
   readonly role: Role | 'anyone';
   readonly params?: P;
-  /** Values are converted to the numbers, booleans and arrays that the schema asks for. */
+  /** The schema of the query. Values are converted to the numbers, booleans and arrays that it asks for. */
   readonly query?: Q;
   /** The schema of the headers, by lower-case name. */
   readonly headers?: H;
   /** The schema of the JSON body. An empty body counts as `{}`. */
   readonly body?: B;
-  /** Default: 1 MiB. */
+  /** The size limit of the body. Default: 1 MiB. */
   readonly bodyBytesMax?: number;
   /** The media types of a body that the handler reads itself, with `readBody`. */
   readonly consumes?: readonly string[];
   /** The schema of the JSON response, or of each event of a stream. */
   readonly response: R;
-  /** The statuses of success; the first is the default. Default: 200. */
+  /** The HTTP statuses of a successful response. The first is sent unless the handler sets another. Default: 200. */
   readonly statuses?: readonly (200 | 201 | 202)[];
 }
 
@@ -55,7 +56,9 @@ type Handler<P, Q, H, B, T> = (request: ApiRequest<Inferred<P>, Inferred<Q>, Inf
 type Fields = TObject | undefined;
 
 export interface Route extends Operation<Fields, Fields, Fields, TSchema | undefined, TSchema> {
+  /** The polling interval in milliseconds, if clients can watch the response. See `route`. */
   readonly live?: number;
+  /** Set if the handler returns server-sent events. See `streamRoute`. */
   readonly streams?: true;
   handle(request: ApiRequest): unknown;
 }

@@ -12,6 +12,7 @@ import { ROUTES } from './routes/index.ts';
 export type { Mount };
 
 const BODY_BYTES_MAX = 64 * 2 ** 20; // each route has a lower limit
+/** The error code for each status with which `createGuardedServer` refuses a request before it reaches a route. */
 const REFUSALS: Readonly<Record<number, string>> = {
   403: 'foreign-origin',
   413: 'payload-too-large',
@@ -48,12 +49,13 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
   // Do not replace the global `Request` and `Response`, because a fleet's own code runs in this process.
   const answer = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
   const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBES.has(url);
+  // The guard checks the Host and Origin headers, the body size and the request rate before any route runs.
   const guard: GuardOptions = {
     ...access.guard,
     host: options.host,
     bodyBytesMax: BODY_BYTES_MAX,
-    // Skip the check of the Host header for probes and callbacks. The names by which a scraper, a kubelet or a tunnel reaches
-    // this machine cannot be known here.
+    // Skip the check of the Host header for health probes from other machines, and for webhook callbacks. The host names by which
+    // a metrics scraper, a kubelet or a tunnel reaches this machine cannot be known here.
     anyHost: (request) => (isProbe(request.url) && !isLoopback(options.host)) || isCallback(request),
     refuse,
     onError,

@@ -29,6 +29,7 @@ export function programToken(home: string, env: Readonly<Record<string, string |
   return checked(readFileSync(path, 'utf8').trim(), path);
 }
 
+/** Creates the token file atomically, without replacing a token that another server has just created. */
 function create(path: string): void {
   const draft = `${path}.${process.pid}`;
   writeFileSync(draft, `${newToken()}\n`, { mode: 0o600, flush: true });

@@ -1,4 +1,7 @@
-/** The MCP tools for a running fleet: one for each contract that it accepts, and two to follow up on a message. */
+/**
+ * The MCP tools for a running fleet: a `send_NAME` tool for each contract that the fleet accepts, and the tools `get_result` and
+ * `cancel_message` for a message that was sent earlier.
+ */
 import type { CallToolResult, McpServer, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
 import { errorMessage, sha256Hex, SkeinError } from '../../core/kernel/index.ts';
@@ -14,6 +17,7 @@ const KEY = {
   minLength: 1,
   description: 'A repeat with the same key returns the first message, and sends nothing',
 };
+/** The advice that a result gives to the calling model while its message is unfinished. */
 const NEXT: Partial<Record<MessageState['state'], string>> = {
   pending: 'It is queued, running, or paused by a halt or a budget. Do not send it again: call get_result.',
   held: 'A person must approve it. Tell the user, and do not approve it yourself or send it again. Call get_result later.',
@@ -28,8 +32,9 @@ interface Input {
 
 export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClient): void {
   /**
-   * Builds a tool schema that shows clients the contract's schema but does not enforce it. The fleet validates the data, as it
-   * does for every other sender.
+   * Builds a tool schema that shows clients the contract's schema but does not enforce it, because the fleet validates the data
+   * itself. `make` wraps a schema in the tool's own fields. Clients see `make(contract)`, while the SDK validates against
+   * `make({})`. `~standard` is the Standard Schema interface that the SDK expects.
    */
   const toolSchema = (make: (inner: unknown) => object, contract: unknown = {}) => {
     const shown = (): Record<string, unknown> => ({ ...make(contract) });
@@ -37,6 +42,8 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
       '~standard': { ...sdk.fromJsonSchema(make({}))['~standard'], jsonSchema: { input: shown, output: shown } },
     };
   };
+  // Waits up to `seconds` for a message to end, and returns its latest state. With `endsAtHold`, it also returns as soon as the
+  // message is held for approval.
   const follow = async (id: string, seconds: number, signal: AbortSignal, endsAtHold: boolean): Promise<MessageState> => {
     let last: MessageState = { id, state: 'pending' };
     for await (last of client.watch(id, signal, seconds * 1000)) if (endsAtHold && last.state === 'held') break;
@@ -47,7 +54,8 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
     const id = await client.send(type, data, { key, trace });
     return follow(id, seconds, signal, true).catch(async (error: unknown) => {
       if (error instanceof SkeinError && error.code === 'not-found') throw error;
-      // Cancel a message without a key when the client cancels its call, because the client could never find it again.
+      // If the client cancels its call, it never learns the message's id. Without an idempotency key it could not find the
+      // message again, so cancel the message too.
       const isCancelled = signal.aborted && !(signal.reason instanceof sdk.SdkError);
       if (isCancelled && key === undefined) return client.cancel(id, AbortSignal.timeout(WAIT_S * 1000));
       return { id, state: 'pending' }; // the message is stored, so an error must not make the client send it again
@@ -55,6 +63,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
   };
   for (const [name, { type, schema, resultSchema, roles }] of client.contracts) {
     const about = (schema as { readonly description?: string }).description ?? '';
+    // The schema of the result. It may also be null, unless an agent offers the contract to answer requests.
     const result =
       resultSchema === null
         ? {}
@@ -95,6 +104,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
   );
 }
 
+/** Converts a message's state, or the error in getting it, to a tool result. */
 async function answer(pending: Promise<MessageState>): Promise<CallToolResult> {
   try {
     const state = await pending;

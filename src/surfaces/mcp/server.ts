@@ -13,17 +13,21 @@ import { registerFleetTools } from './fleet-tools.ts';
 import { RUN_TOOL, type Tool, TOOLS, type ToolContext } from './tools.ts';
 
 const WAIT_S = 50; // many clients time out after a minute
+/** The most characters of a tool result. A longer result is cut, with a note. */
 const TEXT_MAX = 200_000;
 
 const INSTRUCTIONS =
   'Skein runs agents on this repository and records what happened. Call recall before you start work here, and learn to store what the next agent should know. A task that landed passed the checks of this repository; explain shows why a task did not land. A task in the state held needs review: tell the user, who decides with skein approve or skein reject. A task in the state needs-input has a question: tell the user, who answers with skein reply. Do not run these commands yourself.';
 
 export interface McpOptions extends ToolContext {
-  /** The flags of every run that the client starts; null if it may start none. */
+  /** The command-line flags for every run that the client starts. Null if the client may not start runs. */
   readonly runFlags: readonly string[] | null;
   /** The fleet whose contracts become tools. */
   readonly fleet?: MessageClient | undefined;
-  /** The memory socket of the coding attempt that this server runs in. If set, the client gets only the memory tools. */
+  /**
+   * Set if a coding agent started this server during an attempt: the path of the socket through which that attempt reaches the
+   * run's memory. The client then gets only the memory tools.
+   */
   readonly attempt?: string | null;
   /** The environment of the child processes. */
   readonly env?: NodeJS.ProcessEnv;
@@ -54,6 +58,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
           annotations: { readOnlyHint: tool.reads, destructiveHint: tool.name === 'halt', openWorldHint: tool === RUN_TOOL },
         },
         (input, context) => {
+          // A tool's `answer` computes its result in this process. `run` and `plan` have none, and start a child process instead.
           const { name, answer: call } = tool;
           if (call === null) return startRun(tool, input, runFlags ?? [], context, calls, env);
           return answerWith(
@@ -72,6 +77,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
   return { ok: true, value: { close } };
 }
 
+/** Loads the MCP SDK, which is an optional dependency. Returns null if it is not installed. */
 async function load(): Promise<
   (typeof import('@modelcontextprotocol/server') & typeof import('@modelcontextprotocol/server/stdio')) | null
 > {
@@ -87,6 +93,7 @@ async function load(): Promise<
   }
 }
 
+/** Converts the JSON document of an operation, or its `ProblemError`, to a tool result. */
 async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
   const document = await pending.catch((error: unknown) => {
     if (!(error instanceof ProblemError)) throw error;
@@ -96,8 +103,8 @@ async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
 }
 
 /**
- * Runs `skein run` or `skein plan` in a child process, and resolves when it exits. A run that outlasts `wait_s` continues in the
- * background.
+ * Runs `skein run` or `skein plan` in a child process with the flags `more`, and reports its lines of progress to the client.
+ * Resolves when the command exits. If a run outlasts `wait_s`, this resolves with the run's number, and the run continues.
  */
 async function startRun(
   tool: Tool,

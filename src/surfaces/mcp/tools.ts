@@ -29,6 +29,7 @@ import { readReview, reviewDocument } from '../shared/review.ts';
 import { statusDocument } from '../shared/status-document.ts';
 import type { Surface } from '../shared/surface.ts';
 
+/** What a tool works with: the process environment (`surface`), and the `location` of the state directory and its cluster. */
 export interface ToolContext {
   readonly surface: Surface;
   readonly location: Location;
@@ -47,6 +48,7 @@ export interface Tool {
   readonly answer: ((input: unknown, context: ToolContext) => Promise<unknown>) | null;
 }
 
+/** Defines a tool, and infers the type of its input from the schema. The second argument says whether it is read-only. */
 function tool<T extends TObject>(
   name: string,
   reads: boolean,
@@ -57,16 +59,19 @@ function tool<T extends TObject>(
   return { name, reads, does, takes, answer: answer && ((input, context) => answer(input as Static<T>, context)) };
 }
 
+/** Runs `use` on the state directory or the cluster, whichever `target` refers to. */
 function operate<T>({ location }: ToolContext, target: Target, use: (deployment: Deployment) => Promise<T>): Promise<T> {
   return withDeployment(location, target, use);
 }
 
+/** Finds the state directory and its memory stores. The lessons of recent runs are first added to the repository's memory. */
 async function findMemories(location: Location): Promise<{ readonly home: string; readonly targets: readonly MemoryTarget[] }> {
   const home = unwrap(locateHome({ ...location, create: location.home !== null || (location.env['SKEIN_HOME'] ?? '') !== '' }));
   await learnFromRuns(home);
   return { home, targets: selectMemories(home, null) };
 }
 
+/** The status of the numbered mesh of `skein mesh up`, or else of the members of a fleet's mesh. */
 async function meshStatusDocument(location: Location, target: string): Promise<object> {
   const status = await (await import('../../operations/mesh-status.ts')).meshStatus(location, target);
   return 'numbered' in status ? meshDocument('status', status.numbered) : membersDocument(status.fleet, status.members);
@@ -115,6 +120,7 @@ export const TOOLS: readonly Tool[] = [
     'Lists the changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
     Type.Object({ run }, closed),
     async ({ run: of = null }, context) => {
+      // Approval requests may be in a fleet of the cluster, but a run is always in the state directory.
       const target = { reach: of === null || isApprovalId(of) ? 'fleet' : 'directory', subject: of } as const;
       return reviewDocument(await operate(context, target, (one) => readReview(one, of === null ? [] : [of], [])));
     },

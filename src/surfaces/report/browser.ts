@@ -54,10 +54,14 @@ export function enhancePage(): void {
     const dark = root.dataset.theme ?? (window.matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
     root.dataset.theme = dark === 'dark' ? 'light' : 'dark';
   };
-  /** Moves to the next or previous article of a kind, starting from the focused one, or else from the top of the window. */
+  /**
+   * Moves to the next or previous `<article>` of a kind (a change or a rejection). It starts from the focused article, or else
+   * from the top of the window.
+   */
   const step = (kind: string, forward: boolean): void => {
     const all = [...document.querySelectorAll(`article[data-kind="${kind}"]`)];
     const here = all.indexOf(document.activeElement?.closest('article') ?? root);
+    // The first article below the sticky header.
     const below = all.findIndex((each) => each.getBoundingClientRect().top > 60);
     const start = here >= 0 ? here + (forward ? 1 : -1) : forward ? below : (below < 0 ? all.length : below) - 1;
     const next = all[start];

@@ -1,6 +1,9 @@
 /**
- * Renders the report's sections on changes: landed and held ones with side-by-side diffs, and rejected attempts with the evidence
- * for the rejection.
+ * Renders the sections of a run's HTML report that show changes: landed and held changes with side-by-side diffs, and rejected
+ * attempts ("refusals") with the evidence for the rejection.
+ *
+ * `markup` is a template tag that escapes its values, and `short` truncates text. An attempt's `change` is its commit, `fence` is
+ * its number, and `said` is the agent's last message.
  */
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -30,6 +33,7 @@ const OPEN_LINES_MAX = 40; // only diffs up to this length start expanded
 const OPEN_MAX = 4; // the most diffs that start expanded
 const LINE_CHARS_MAX = 2000;
 const VIOLATIONS_SHOWN = 4;
+/** How many of the items that a change fixes, such as lint findings, are listed. */
 const CLOSED_SHOWN = 12;
 const STEPS_SHOWN = 8;
 const STEP_TYPES: ReadonlySet<string> = new Set(['tool-call', 'denial', 'retry', 'error']);
@@ -38,8 +42,9 @@ const EXCERPT_CHARS = 1500;
 
 /** What is left of the page's allowance for diffs. Rendering a diff updates it. */
 export interface DiffBudget {
-  /** The bytes of diff markup that still fit. `open` is the number of diffs that may still start expanded. */
+  /** The bytes of diff markup that still fit. */
   left: number;
+  /** The number of diffs that may still start expanded. */
   open: number;
   /** The number of diffs that were replaced by a `git show` command. */
   named: number;
@@ -47,6 +52,7 @@ export interface DiffBudget {
 
 export const newDiffBudget = (): DiffBudget => ({ left: DIFF_BYTES_MAX, open: OPEN_MAX, named: 0 });
 
+/** Renders the changes that landed. */
 export function changes(data: ReportData, diffBudget: DiffBudget): Markup {
   const landed = data.summary.tasks.filter((task) => task.state === 'landed');
   if (landed.length === 0) return markup`<p class="none">No changes landed.</p>`;
@@ -61,7 +67,9 @@ function change(task: Task, data: ReportData, diffBudget: DiffBudget): Markup {
   const added = files.reduce((sum, file) => sum + file.added, 0);
   const removed = files.reduce((sum, file) => sum + file.removed, 0);
   const tries = task.attempts.length > 1 ? `, ${plural(task.attempts.length, 'attempt')}` : '';
+  // In a batch of changes, the checks run only on the last commit, which is `checkedAs`.
   const batched = task.checkedAs !== undefined && task.checkedAs !== task.commit;
+  // For a task that a goal found: the items that the change fixes, according to the goal's judge (`vet`).
   const closed = findAttemptRecord(data.view, task.id, winner)?.vet?.closed ?? [];
   const rivals = task.attempts.filter((attempt) => attempt.outcome === 'outscored').map((attempt) => attempt.agent);
   return markup`<article id="${anchor(data, task)}" data-kind="change" tabindex="-1">
@@ -130,6 +138,10 @@ function renderActivity(task: Task, attempt: Attempt | null, { summary, activity
   return markup`${message}<details><summary>Agent's last steps${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary>${lines.length > 0 && markup`<pre class="diag plain">${lines.join('\n')}</pre>`}${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
 }
 
+/**
+ * Renders a commit's diff and charges it to `diffBudget`. If the diff is too long, is unreadable or does not fit, this renders
+ * the `git show` command for it instead.
+ */
 function renderDiff(commit: string | null, attempt: Attempt | null, data: ReportData, diffBudget: DiffBudget): Markup | null {
   if (commit === null || attempt === null) return null;
   const showCommandInstead = (why: string): Markup => {
@@ -180,6 +192,7 @@ interface Refusal {
   readonly attempts: readonly Attempt[];
 }
 
+/** Renders the rejected attempts. Attempts at one task that were rejected for the same reasons share an article. */
 export function refusals(data: ReportData, diffBudget: DiffBudget): Markup {
   const all = data.summary.tasks.flatMap((task) => {
     const alike = new Map<string, Attempt[]>();
@@ -195,6 +208,10 @@ export function refusals(data: ReportData, diffBudget: DiffBudget): Markup {
   return markup`${shown.map((each) => refusal(each, data, diffBudget))}${more > 0 && markup`<p class="none">${plural(more, 'more rejection')}: see <code>skein runs show ${data.summary.run} --json</code>.</p>`}`;
 }
 
+/**
+ * Renders one rejection: the rules that the change broke (`violations`), each with the lines of the change that it refers to. If
+ * no such lines are found, it shows an excerpt of the checks' output and the whole diff.
+ */
 function refusal({ task, attempts }: Refusal, data: ReportData, diffBudget: DiffBudget): Markup {
   const attempt = attempts.at(-1)!;
   const files = parseCommitDiff(attempt.change, data);
@@ -228,6 +245,10 @@ function parseCommitDiff(commit: string | null, data: ReportData): readonly File
   return text === undefined ? [] : readDiff(text);
 }
 
+/**
+ * Renders an excerpt from the source `at`, with the relevant line (`hit`) in bold. `printed` is true for a check's output, and
+ * false for diff lines, which keep their `+` or `-` mark.
+ */
 function evidence({ at, lines, printed }: Excerpt): Markup {
   return markup`<pre class="diag"><span class="at">${short(at, 300)}</span>${lines.map(({ text, hit, mark }) => markup`${!printed && `${mark} `}${hit ? markup`<b>${text}</b>` : text}${'\n'}`)}</pre>`;
 }
@@ -272,6 +293,7 @@ function title(task: Task): Markup {
     : markup`<h3><code>${short(task.id, 60)}</code>${short(beside, 300)}</h3>`;
 }
 
+/** The full stored record of an attempt, which has more fields than its summary. */
 function findAttemptRecord(
   view: RunView,
   task: string,

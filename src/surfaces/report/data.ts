@@ -7,6 +7,7 @@ export interface ReportData {
   readonly summary: RunSummary;
   /** The run's full records: goal probes, the findings that each change fixes, and why attempts failed. */
   readonly view: RunView;
+  /** The diffs of the commits to show, and the result of verifying the run's ledger. */
   readonly evidence: RunEvidence;
   /** Returns the last events of an attempt's transcript. `fence` is the attempt's number. */
   readonly activity?: (task: string, fence: number) => readonly TranscriptEvent[];
@@ -20,7 +21,7 @@ export type Verdict = Task['verdicts'][number];
 export const DIFF_LINES_MAX = 800;
 const COMMITS_MAX = 1500; // landed and rejected together; a page of 3 MB fits far fewer
 
-/** Commits whose diffs the page shows, first those that landed. */
+/** The commits whose diffs the page shows: first those that landed, and then those of rejected and held attempts. */
 export function commitsToShow(summary: RunSummary): string[] {
   const landed = summary.tasks.flatMap((task) => {
     const winner = landedAttempt(task);

@@ -1,4 +1,7 @@
-/** One page of a file's patch as side-by-side rows. Only that page is aligned, so a large file costs little more than a small one. */
+/**
+ * Converts one page of a file's patch to side-by-side rows. Only the lines of that page are paired, so a large file costs little
+ * more than a small one. The two *sides* are the old file (`before`) and the new file (`after`).
+ */
 import { WINDOW_LINES } from './diff-pairs.ts';
 import { type FileDiff, type Row, hunkRows } from './diff.ts';
 
@@ -6,8 +9,8 @@ const PAGE_LINES = 500;
 const PAGE_CHARS = 256 * 1024;
 
 /**
- * The number of lines of each side that earlier pages have shown. With two counts, a page can end inside a block of removed and
- * added lines and still pair them.
+ * A position in a patch: how many of its old lines and new lines the earlier pages have shown. The two are counted separately, so
+ * that a page can end inside a block of removed and added lines, and the next page can continue pairing them.
  */
 export interface DiffPosition {
   readonly before: number;
@@ -21,6 +24,7 @@ interface Hunk {
   newStart: number;
 }
 
+/** Returns the page that starts at `from`, and the position of the next page, or null after the last. */
 export function diffPage(
   patch: string,
   from: DiffPosition = { before: 0, after: 0 },
@@ -44,13 +48,14 @@ export function diffPage(
 }
 
 /**
- * The hunks from a position onwards, with more lines of each side than fit on a page, so that the page ends before any omitted
- * line.
+ * Parses the hunks of the patch, skipping the lines before `from`. It reads `WINDOW_LINES` more lines of each side than fit on a
+ * page, as lookahead for the pairing, so the page is always full before the lines run out.
  */
 function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
   const all = patch.split('\n');
   const hunks: Hunk[] = [];
   let hunk: Hunk | null = null;
+  // These count the lines of each side relative to `from`, so a line belongs to an earlier page while its count is 0 or less.
   let [before, after] = [-from.before, -from.after];
   for (const [at, line] of all.entries()) {
     const mark = line[0];
@@ -62,7 +67,7 @@ function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
     if (mark !== '-' && ++after <= 0) hunk.newStart += 1;
     const place = mark === '+' ? after : before;
     const isBeyond = place > PAGE_LINES + WINDOW_LINES;
-    // Do not stop inside a block of removed lines: the added lines that pair with them come after it.
+    // Stop after the lookahead, but not inside a block of removed lines, because the added lines that pair with them follow it.
     if (isBeyond && (mark !== '-' || all[at - 1]![0] === '+')) break;
     if (place > 0 && !isBeyond) hunk.lines.push(all[at + 1]?.[0] === '\\' ? `${line} [no newline at end of file]` : line);
   }

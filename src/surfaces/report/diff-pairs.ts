@@ -1,12 +1,17 @@
-/** Pairs each removed line with the line that replaced it, and marks the words that differ. The time is linear in the lines. Pure. */
+/**
+ * Builds the rows of a side-by-side diff. It pairs each removed line with the added line that replaced it, and marks the words
+ * that differ. The running time is linear in the number of lines. Pure.
+ */
 import { diffArrays } from 'diff/lib/diff/array.js';
 
+/** The old or the new line of a row, with its line number. */
 export interface Side {
   readonly number: number;
   /** The line's text in parts. `differs` marks those that the other side does not have. */
   readonly parts: readonly { readonly text: string; readonly differs: boolean }[];
 }
 
+/** One row of the diff. `same` is true if the line is unchanged. */
 export interface Row {
   readonly before: Side | null;
   readonly after: Side | null;
@@ -20,9 +25,11 @@ export interface Line {
 
 /** The number of lines of each side that are aligned at once. */
 export const WINDOW_LINES = 50;
+/** The share of words that two lines must have in common to be paired. */
 const SIMILARITY_MIN = 0.4;
 /** Longer lines are not paired: the words of minified code tell a reader nothing. */
 const LINE_CHARS_MAX = 4000;
+/** A pair of lines that needs more word edits than this is shown without marks. */
 const WORD_EDITS_MAX = 60;
 
 type Pair = readonly [removed: number, added: number];
@@ -44,8 +51,8 @@ export function unmarked({ number, text }: Line): Side {
 }
 
 /**
- * Finds the pairs in a sliding window. Only the first half of each window's pairs is kept, because a later line's best partner
- * may lie beyond the window.
+ * Finds the pairs with a sliding window over both sides. At most half a window of pairs is accepted at each step, because the
+ * best partner of a later line may lie beyond the window. If a window has no pair, the side with more lines left advances.
  */
 function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
   if (removed.length === 0 || added.length === 0) return [];
@@ -66,7 +73,10 @@ function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
   return pairs;
 }
 
-/** The ascending pairs with the greatest total similarity, and of those the earliest. */
+/**
+ * Chooses the pairs with the greatest total similarity that keep the order of both sides, by dynamic programming. Ties go to the
+ * earliest pairs. `best[i][j]` is the best total for the removed lines from `i` on and the added lines from `j` on.
+ */
 function bestPairs(similarity: readonly (readonly number[])[]): Pair[] {
   const [n, m] = [similarity.length, similarity[0]!.length];
   const best = Array.from({ length: n + 1 }, () => new Float64Array(m + 1));
@@ -94,7 +104,10 @@ class WordTable {
     return Int32Array.from(words, (word) => this.#ids.get(word)!).toSorted();
   }
 
-  /** Grows steeply with the share of common words, so that a few close pairs outweigh many loose ones. 0 for unrelated lines. */
+  /**
+   * Scores two encoded lines, or returns 0 if they are unrelated. The score grows steeply with the share of common words, so that
+   * a few close pairs outweigh many loose ones.
+   */
   similarity(a: Int32Array, b: Int32Array): number {
     let shared = 0;
     for (let i = 0, j = 0; i < a.length && j < b.length;) {
@@ -108,6 +121,7 @@ class WordTable {
   }
 }
 
+/** Builds the row for a pair of lines, with the differing words marked. */
 function markWords(before: Line, after: Line): Row {
   const changes = diffArrays(splitWords(before.text), splitWords(after.text), { maxEditLength: WORD_EDITS_MAX });
   if (changes === undefined) return { before: unmarked(before), after: unmarked(after), same: false };

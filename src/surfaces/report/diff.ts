@@ -21,7 +21,8 @@ export interface FileDiff {
 const FILE_HEADER = '\ndiff --git ';
 
 export function readDiff(text: string): FileDiff[] {
-  // Content lines have a prefix, so none can look like a header. Parsing file by file confines an error to its file.
+  // Split at the file headers. Every content line starts with a space, `+` or `-`, so none can be mistaken for a header. Parsing
+  // each file separately confines an error to that file.
   return `\n${text}`.split(FILE_HEADER).slice(1).map(readFile);
 }
 
@@ -29,7 +30,7 @@ function readFile(section: string): FileDiff {
   const lines = section.split('\n');
   const patch = tryParsePatch(`${FILE_HEADER.trimStart()}${section}\n`);
   if (patch === undefined) return { path: lines[0]!, from: null, status: 'unreadable', hunks: [], added: 0, removed: 0 };
-  // The parser drops the name of the enclosing function, which follows the line numbers of a hunk.
+  // Git prints the name of the enclosing function after a hunk's line numbers. The parser drops it, so extract it here.
   const heads = lines.filter((line) => line.startsWith('@@ ')).map((line) => line.slice(line.indexOf('@@', 2) + 2).trim());
   const before = (patch.oldFileName ?? '').replace(/^a\//, '');
   const count = (mark: string): number => patch.hunks.flatMap((hunk) => hunk.lines).filter((line) => line[0] === mark).length;
@@ -58,6 +59,7 @@ function fileStatus({ isBinary, isRename, isCreate, isDelete }: StructuredPatch)
   return isDelete === true ? 'deleted' : 'modified';
 }
 
+/** Converts a hunk to rows. Each block of removed lines is paired with the added lines that follow it. */
 export function hunkRows({ oldStart, newStart, lines }: Pick<StructuredPatchHunk, 'oldStart' | 'newStart' | 'lines'>): Row[] {
   const rows: Row[] = [];
   let [oldAt, newAt] = [oldStart, newStart];

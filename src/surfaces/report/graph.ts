@@ -5,6 +5,7 @@
 import { buildDependencyDag, layered } from '../../core/structures/index.ts';
 import { type Markup, markup, short } from './markup.ts';
 
+/** A task. `needs` has the ids of the tasks that it depends on, and the state `left` means that it was left unfinished. */
 export interface GraphNode {
   readonly id: string;
   readonly title: string;
@@ -24,6 +25,8 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
   const built = buildDependencyDag(nodes.map(({ id, needs }) => ({ id, needs: needs.filter((need) => known.has(need)) })));
   if (!built.ok || built.dag.edges === 0) return null;
   const { dag } = built;
+  // Node `i` is in column `layer[i]`, at position `row[i]`. `sizes` has the number of nodes in each of the `layers` columns, and
+  // `rows` is the largest of them.
   const { layer, row, rows, layers, sizes } = layered(dag);
   const box = nodes.length <= NAMED_MAX ? BOX : CELL;
   const width = layers * (box.width + box.across) - box.across + 4;
@@ -33,6 +36,7 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
   const onPath = new Set(critical);
   const steps = new Set(critical.slice(1).map((id, i) => `${critical[i]}\n${id}`));
   const edges: { path: string; crit: boolean }[] = [];
+  // Draw a curve for each edge. The successors of node `i` are a slice of `dag.successor` that starts at `successorStart[i]`.
   for (let i = 0; i < dag.size; i++) {
     for (let e = dag.successorStart[i]!; e < dag.successorStart[i + 1]!; e++) {
       const j = dag.successor[e]!;

@@ -38,7 +38,8 @@ function renderValue(value: Value): string {
 }
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
-const HIDDEN_MAX = 400; // each code point takes eight characters, so a binary file in a diff would grow eightfold
+/** The most invisible characters in one text that are shown by their code points. The rest become U+FFFD. */
+const HIDDEN_MAX = 400; // a code point takes several characters to show, so binary data would otherwise grow many times over
 
 function escape(text: string): string {
   const plain = text.replaceAll(/[&<>"']/g, (char) => ENTITIES[char]!);

@@ -1,7 +1,13 @@
 /**
  * Renders the HTML report of a mesh: many agents that act at one target time, T. It shows the commands sent, when each agent was
  * notified and was ready, and how well their latency was predicted. The page is self-contained and works without JavaScript. All
- * figures are measured, and shown with the machine's load where that matters. The same data gives the same bytes.
+ * figures are measured, and shown with the machine's load where that matters. The same data always gives the same bytes.
+ *
+ * In the report's data:
+ * - `moments` are snapshots of all agents' states, and `story` lists the commands with their output (`says`).
+ * - An `OperationPicture` has the measurements of one operation. It began at the time `at`, and `target` is its T.
+ * - Of its `invited` agents, `inWindow` committed within `windowMs` of T. `offUs` is their offset from T in microseconds.
+ * - `told` counts the instructions that were sent to agents.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -19,9 +25,11 @@ import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { STYLE } from './style.ts';
 
+/** Agents are grouped into classes by their typical latency. `CLASS_NAMES` describes each class. */
 const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
 const CLASS_NAMES = ['edge', 'serverless', 'persistent', 'GPU', 'local', 'human'];
 const LOST = 4; // the index of `lost` in `AGENT_STATES`
+/** The dash patterns that distinguish the classes' lines in the calibration chart. */
 const CLASS_DASHES = ['', '5 3', '2 3', '9 3', '1 3'];
 
 const MESH_STYLE = `
@@ -49,12 +57,12 @@ const formatTimeOfDay = (at: number): string => new Date(at).toISOString().slice
 
 export function meshPage(data: MeshReport): string {
   const { status, moments, operations, story, kpis } = data;
-  // The page features the first `sync` that was sent to most agents, in preference to a measurement. Its charts show times
-  // relative to T, so operations without a target time are left out.
+  // Choose the operation that the page features: the newest broadcast (`sync`) that went to most of the agents, or else the
+  // newest operation. The charts show times relative to T, so operations without a target time are left out.
   const timed = operations.filter((operation) => operation.timed !== false);
   const broadcasts = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
   const main = broadcasts[0] ?? timed[0] ?? null;
-  // Show the worst snapshot and the last one. The others are collapsed.
+  // Show the snapshot with the most lost agents, and the last snapshot. The others are collapsed.
   const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
   const folded = moments.filter((moment) => !shown.includes(moment));
@@ -107,6 +115,7 @@ export function meshPage(data: MeshReport): string {
 `;
 }
 
+/** Describes the agents' workload. `work` is `none`, `pace` (simulated delays), or the path of the user's module. */
 function workText(work: string): string {
   if (work === 'none') return 'Agents ran no workload.';
   return work === 'pace'
@@ -134,6 +143,7 @@ function facts(main: OperationPicture, invited: number, { kpis, status }: MeshRe
   </dl>`;
 }
 
+/** Renders one snapshot as a map. A sector is outlined if more than 5 % of its agents are lost. */
 function renderMap(moment: Moment, isNow: boolean): Markup {
   const { width, height, light, dark, sectors } = meshMap(moment);
   const summary = moment.counts
@@ -151,7 +161,10 @@ function renderMap(moment: Moment, isNow: boolean): Markup {
     <div class="map">${image('light', light)}${image('dark', dark)}<svg viewBox="0 0 ${width} ${height}" aria-hidden="true">${sectors.map(box)}</svg></div></article>`;
 }
 
-/** The dispatch chart: one row per latency class, with the times before T on a logarithmic scale. */
+/**
+ * The dispatch chart: one row per latency class except humans, with the time before T on a logarithmic scale. `dots` is a sample
+ * of a class's agents. Each was instructed `toldMs` before T, and was ready `readyMs` before T.
+ */
 function dispatchChart(main: OperationPicture): Markup {
   const [width, height, right] = [620, 250, 560];
   const classes = main.classes.filter(({ agentClass }) => agentClass < 5);
@@ -167,6 +180,7 @@ function dispatchChart(main: OperationPicture): Markup {
     ${ticks.map((ms) => markup`<line class="grid" x1="${x(ms)}" x2="${x(ms)}" y1="14" y2="${height - 22}" /><text x="${x(ms)}" y="${height - 6}" text-anchor="middle">${ms < 1_000 ? `−${ms} ms` : `−${ms / 1_000} s`}</text>`)}
     ${classes.map(({ agentClass, dots, tookMs, told }, i) => {
       const y = row(i);
+      // Scatters the dots vertically, so that they do not hide each other.
       const spread = (at: number): number => y + ((at * 7) % 11) - 5;
       const ready = dots.filter(({ readyMs }) => readyMs !== null);
       const first = Math.max(0, ...dots.map(({ toldMs }) => toldMs));
@@ -180,7 +194,10 @@ function dispatchChart(main: OperationPicture): Markup {
   <ul class="legend"><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3" fill="none" stroke="var(--ink3)" /></svg>sent</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--ready-ink)" /></svg>ready, waiting for T</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--transit)" /></svg>ready too late</li></ul>`;
 }
 
-/** A histogram of when the agents committed, relative to T. */
+/**
+ * A histogram of when the agents committed, relative to T. `arrival` has a count for each bin, and `MESH_ARRIVAL` defines the
+ * bins.
+ */
 function arrival(main: OperationPicture, invited: number, load: number): Markup {
   const [width, height, base, left] = [620, 250, 218, 40];
   const { fromMs, toMs, stepMs } = MESH_ARRIVAL;
@@ -207,7 +224,10 @@ function arrival(main: OperationPicture, invited: number, load: number): Markup 
   <p>${count(main.inWindow)} within ${main.windowMs} ms, shaded${main.offUs !== null && `; half of them within ${(main.offUs.p50 / 1_000).toFixed(2)} ms`}. Load average: ${load.toFixed(1)}. The vertical axis counts agents on a log scale.</p>`;
 }
 
-/** Plots the observed coverage against each predicted latency quantile (`tau`), by class. */
+/**
+ * Plots how well latencies were predicted, by class. For the quantile `tau`, `covered` is the share of latencies that stayed
+ * within the prediction. The two should be equal, as on the dashed diagonal.
+ */
 function calibration(rows: readonly Calibration[]): Markup {
   const known = rows.filter(({ predictions }) => predictions > 0);
   if (known.length === 0) return markup`<p class="none">No predictions yet.</p>`;

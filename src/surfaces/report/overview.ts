@@ -1,4 +1,4 @@
-/** The top of the report: headline, summary paragraph and status label. Pure. */
+/** The texts at the top of a run's HTML report: headline, summary paragraph and status label. Pure. */
 import type { RunView } from '../../features/run/index.ts';
 import { awaitsPerson, costText, stopReasonText, tipVerdicts } from '../shared/summary-text.ts';
 import type { RunSummary } from '../shared/schema.ts';
@@ -11,6 +11,7 @@ export interface Overview {
   readonly headline: string;
   /** The sentences of the paragraph below the headline. */
   readonly lede: readonly string[];
+  /** The status label. Its `tone` is a colour: `ready` for success, `transit` for an incomplete run, and `open` for a failure. */
   readonly state: { readonly text: string; readonly tone: 'ready' | 'transit' | 'open' };
 }
 
@@ -51,6 +52,7 @@ export function hasOnlyProposedTasks({ tasks, phase }: RunSummary): boolean {
   return tasks.length === 0 || (phase === 'finished' && tasks.every((task) => !task.given && task.attempts.length === 0));
 }
 
+/** The headline of a run in which no agent worked. It reports the baseline checks and the number of findings. */
 function headlineWithoutTasks(summary: RunSummary, view: RunView): string {
   const verdicts = summary.baseline?.verdicts ?? [];
   const bad = verdicts.filter((verdict) => verdict.status !== 'green').length;
@@ -61,6 +63,7 @@ function headlineWithoutTasks(summary: RunSummary, view: RunView): string {
   return `Nothing to fix: ${verdicts.length === 1 ? 'the check' : verdicts.length === 2 ? 'both checks' : `all ${verdicts.length} checks`} passed${known}`;
 }
 
+/** The number of problems that the probes found, including those that they counted (`more`) but did not list. */
 export function countFindings(view: RunView): number {
   return view.probes.reduce(
     (sum, probe) => sum + (probe.result === null ? 0 : probe.result.findings.length + probe.result.more),
@@ -68,6 +71,7 @@ export function countFindings(view: RunView): number {
   );
 }
 
+/** The summary paragraph: rejected attempts, unfinished and held tasks, the checks that passed, and the duration and cost. */
 function lede(summary: RunSummary, view: RunView): string[] {
   const attempts = summary.tasks.flatMap((task) => task.attempts);
   const sentences: string[] = [];
@@ -111,6 +115,7 @@ function lede(summary: RunSummary, view: RunView): string[] {
   return sentences;
 }
 
+/** The sentence on which checks the last commit of the run's branch passes. */
 function verifiedBy(summary: RunSummary): string {
   const passing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
   const failing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);

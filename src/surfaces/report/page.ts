@@ -26,6 +26,9 @@ import { STYLE } from './style.ts';
 import { type Timeline, timeline } from './timeline.ts';
 import { buildOverview } from './overview.ts';
 
+/**
+ * If no task depends on another, the tasks are shown as small labels (chips) instead of a graph. This is the most that are shown.
+ */
 const CHIPS_MAX = 300;
 const REFUSED_OPEN = 3; // the most diffs of rejected attempts that start expanded
 
@@ -38,6 +41,8 @@ export function reportPage(data: ReportData): string {
   const overview = buildOverview(summary, view);
   const end = view.run.endedAt ?? Date.parse(summary.startedAt) + summary.durationMs;
   const times = timeline(view, end);
+  // All diffs share one size limit, so the sections are rendered in order of importance: held, landed, rejected. The budget also
+  // counts how many diffs may still start expanded (`open`), and how many were left out (`named`).
   const diffBudget = newDiffBudget();
   const held = heldChanges(data, diffBudget);
   const landed = changes(data, diffBudget);
@@ -141,6 +146,7 @@ export function reportPage(data: ReportData): string {
 `;
 }
 
+/** The row of key figures below the headline. `refused` is the number of rejected attempts. */
 function facts(data: ReportData, refused: number): Markup {
   const { summary } = data;
   const attempts = summary.tasks.flatMap((task) => task.attempts);
@@ -158,8 +164,10 @@ function facts(data: ReportData, refused: number): Markup {
   </dl>`;
 }
 
+/** The Timeline section: a legend, the dependency graph of the tasks, the Gantt chart, and the table of all tasks. */
 function pictures(data: ReportData, times: Timeline | null): Markup {
   const { summary } = data;
+  // Reduces a task's state to one of the graph's four. `left` means that the task was left unfinished.
   const graphState = (state: string): GraphNode['state'] => {
     if (state === 'landed') return 'landed';
     if (state === 'open' || state === 'failed' || state === 'held' || state === 'needs-input') return 'left';

@@ -1,6 +1,6 @@
 /**
- * Finds the lines that explain a rejection: in the change if the reason names a line, otherwise in the output of the checks.
- * Returns null instead of guessing. Pure.
+ * Finds the lines that explain why an agent's change was rejected, for a run's HTML report. They come from the change's diff if
+ * the reason for the rejection names a line, and otherwise from the output of the checks. Returns null instead of guessing. Pure.
  */
 import type { FileDiff } from './diff.ts';
 
@@ -20,7 +20,10 @@ const NAME_MIN = 4; // a shorter test name would match unrelated lines
 const PASSED = /^\s*(?:#|ok\b|\u2713|\u2714)/u;
 const FAILED = /\b(?:AssertionError|Error:|error TS\d+|not ok|FAIL)|\u2717|\u2716/u;
 
-/** Finds the line of the change that a rejection's `detail` refers to, by its number or its text. */
+/**
+ * Finds the line of the diff that a reason for rejection refers to. `detail` is that reason, and names a file followed by a line
+ * number or the line's text, as in `lib/parse.js:12` or `lib/parse.js: it.skip(...)`.
+ */
 export function excerptFromChange(detail: string, files: readonly FileDiff[]): Excerpt | null {
   const file = files
     .filter(({ path, from }) => mentionsPath(detail, path) || (from !== null && mentionsPath(detail, from)))
@@ -68,19 +71,25 @@ interface Line {
   readonly mark: '+' | '-' | ' ';
 }
 
+/** Whether `detail` contains the path by itself, and not as part of a longer path. */
 function mentionsPath(detail: string, path: string): boolean {
   const at = detail.indexOf(path);
   return at >= 0 && !/[\w./-]/.test(detail[at - 1] ?? ' ') && !/[\w/-]/.test(detail[at + path.length] ?? ' ');
 }
 
+/** Whether the line contains the quoted text `wanted`, or is a long enough part of it. */
 function isSimilarLine(text: string, wanted: string): boolean {
   const line = text.trim();
   return line !== '' && (line.includes(wanted) || (wanted.length > 8 && wanted.includes(line) && line.length > 8));
 }
 
-/** Finds a failed check's output about the first test that `details` names, or else its first failure. */
+/**
+ * Finds the relevant lines in the output of a failed check. They start at the first test that one of the reasons in `details`
+ * names, or else at the first line that looks like a failure. `failure` is the text that contains the checks' output.
+ */
 export function excerptFromOutput(details: readonly string[], failure: string): Excerpt | null {
   for (const { check, lines } of parseCheckOutputs(failure)) {
+    // Extract the test's name from each reason, such as `parses dates` from `...: suite > parses dates (new)`.
     const tests = details.map((detail) =>
       detail
         .replace(/ \(new\)$/, '')

@@ -1,6 +1,6 @@
 /**
  * Renders the list and table sections of a run's HTML report: findings, unfinished tasks, agents and their credit, checks, the
- * ledger, and the report's limitations.
+ * ledger, and the report's limitations. `markup` is a template tag that escapes its values, and `short` truncates text.
  */
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
@@ -19,9 +19,12 @@ const TASKS_MAX = 2000; // rows in the table of all tasks; the JSON document has
 const UNFINISHED_MAX = 200;
 const FINDINGS_MAX = 40; // per kind of finding
 const NOTES_MAX = 40;
+/** A list with more notes than this starts collapsed. */
 const NOTES_OPEN = 3;
+/** The most characters of a ledger entry's body that are shown. */
 const LEDGER_TEXT = 180;
 
+/** The heading for each kind of finding. */
 const KINDS: Readonly<Record<string, string>> = {
   fixable: 'Lint findings with an automatic fix',
   'type-error': 'Type errors',
@@ -31,6 +34,10 @@ const KINDS: Readonly<Record<string, string>> = {
   'untrue-annotation': 'Incorrect type annotations',
 };
 
+/**
+ * The section on findings, which are problems that the probes found in the repository. It also lists the `unstable` baseline
+ * results, which differed between two executions. A probe's `more` counts findings that it did not list.
+ */
 export function findings(data: ReportData): Markup | null {
   const { probes } = data.view;
   const all = probes.flatMap((probe) => probe.result?.findings ?? []);
@@ -62,7 +69,7 @@ export function findings(data: ReportData): Markup | null {
   </section>`;
 }
 
-/** Renders the findings of one kind, grouped above the command that reproduces them. */
+/** Renders the findings of one kind. Each has a command that reproduces it (`show`), and they are grouped by that command. */
 function renderFindingsByKind(kind: string, list: readonly work.Finding[]): Markup {
   const shown = list.slice(0, FINDINGS_MAX);
   const commands = [...new Set(shown.map((finding) => finding.show))];
@@ -91,7 +98,7 @@ function renderFindingsByKind(kind: string, list: readonly work.Finding[]): Mark
   </article>`;
 }
 
-/** Lists the probes (the programs that looked for work) with their results. */
+/** Lists the probes (the programs that looked for work), each with its description (`says`) and its results. */
 function renderProbes(probes: readonly work.ProbeRecord[]): Markup {
   const outcome = ({ state, detail, result, tasks, startedAt, endedAt }: work.ProbeRecord): string => {
     if (state !== 'done') return detail === '' ? state.replace('-', ' ') : `${state.replace('-', ' ')}: ${detail}`;
@@ -132,13 +139,17 @@ function renderNotes(notes: readonly string[]): Markup | null {
   return notes.length <= NOTES_OPEN ? list : markup`<details><summary>${plural(notes.length, 'note')}</summary>${list}</details>`;
 }
 
-/** The mutation score: the share of sampled faults that the checks detect. Null if it was not measured. */
+/**
+ * The mutation score, stored as `detection-power`: the share of deliberately injected faults that the checks detect. Null if it
+ * was not measured.
+ */
 export function mutationScore(data: ReportData): work.Measure | null {
   return (
     data.view.probes.flatMap((probe) => probe.result?.measures ?? []).find((each) => each.name === 'detection-power') ?? null
   );
 }
 
+/** The table of the tasks that did not land, each with the reason. The state `open` means that a task has no attempts left. */
 export function unfinishedTasksSection(data: ReportData): Markup | null {
   const { summary } = data;
   const tasks = summary.tasks.filter((task) => task.state !== 'landed');
@@ -183,7 +194,10 @@ export function unfinishedTasksSection(data: ReportData): Markup | null {
   </section>`;
 }
 
-/** The table of each agent's attempts, cost and credit (its share of the fixed findings). */
+/**
+ * The table of each agent's attempts, cost and credit. Each fixed item, such as a lint finding, is worth one credit, which is
+ * split equally among the agents that fixed it.
+ */
 export function agents(data: ReportData): Markup | null {
   const { summary } = data;
   const attempts = summary.tasks.flatMap((task) => task.attempts);
@@ -263,6 +277,7 @@ function formatNumber(value: number): string {
   return Number.isInteger(value) ? String(value) : String(Number(value.toFixed(2)));
 }
 
+/** The section with the results of the baseline checks. */
 export function checks(data: ReportData): Markup {
   const { baseline, base } = data.summary;
   const measure = mutationScore(data);
@@ -305,6 +320,7 @@ export function checks(data: ReportData): Markup {
   </section>`;
 }
 
+/** The section on the run's ledger: whether it verified (`sound`), its Merkle root, and its last entries. */
 export function ledger(evidence: RunEvidence['ledger'], run: string, startedAt: number): Markup {
   if (evidence === null)
     return markup`<section id="ledger">

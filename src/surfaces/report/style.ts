@@ -1,7 +1,14 @@
 /**
- * The stylesheet of the HTML reports. Healthy states are muted and problems stand out. State colours are used only for state, and
- * each has a shape as well; the selection and the critical path use the text colour (`--ink`). The light and dark themes come
- * from one list of tokens, and `style.test.ts` checks that colour-blind readers can tell them apart.
+ * The stylesheet of the HTML reports. Healthy states are muted and problems stand out. Each state has a shape as well as a
+ * colour, and `style.test.ts` checks that colour-blind readers can tell the colours apart.
+ *
+ * The CSS variables come from `TOKENS`, which has a light and a dark value for each. The state colours are used only for state:
+ * `--ready` is healthy, `--transit` is in progress, `--open` is a failure, and `--conflict` is a conflict. `--ink` is the text
+ * colour, which also marks the selection and the critical path.
+ *
+ * The short class names are `.tk` (a swatch in the timeline's legend), `.s-STATE` (a node of the task graph), `.crit` (the
+ * critical path), `.ahead` (an article's header), `.diag` (diagnostic output), `.r` (a diff row), `.kv` (a key-value list), and
+ * `.n` and `.w` (a numeric and a non-wrapping table cell).
  */
 import { TOKENS } from '../console/theme.ts';
 

@@ -1,7 +1,8 @@
 /**
- * Draws the Gantt chart of a run's report as SVG: a lane for each concurrent attempt of each agent, then the landings and the
- * number of running agents. Horizontal positions are percentages, so the chart scales with the window. Long idle periods are
- * folded.
+ * Draws the Gantt chart of a run's report as SVG. Each attempt is a bar, and each agent has as many lanes (rows) as it had
+ * concurrent attempts. Below them are thin lanes for the probes, the landings and the number of running agents. Horizontal
+ * positions are percentages, so the chart scales with the window. A long idle period is *folded*, which means that it is drawn as
+ * a narrow band.
  */
 import type { RunView } from '../../features/run/index.ts';
 import { clock, plural } from '../shared/terminal.ts';
@@ -10,6 +11,7 @@ import { type Markup, markup, short } from './markup.ts';
 
 type Outcome = RunView['tasks'][number]['attempts'][number]['outcome'];
 
+/** One attempt. `number` counts the task's attempts from 1, and times are in epoch milliseconds. */
 interface Bar {
   readonly task: string;
   readonly number: number;
@@ -23,6 +25,7 @@ interface Bar {
   lane: number;
 }
 
+/** Where to draw a bar. `x` converts a time and `wide` a period to percent of the width. `y` is the bar's top in pixels. */
 interface Place {
   readonly x: (time: number) => string;
   readonly wide: (from: number, to: number) => string;
@@ -33,6 +36,7 @@ export interface Timeline {
   readonly picture: Markup;
   /** The task ids of the critical path, first to last: the dependency chain that ended last. */
   readonly critical: readonly string[];
+  /** A summary of the chart in one sentence. */
   readonly sentence: string;
 }
 
@@ -44,6 +48,7 @@ const NAME_SHARE_MIN = 4; // the narrowest labelled bar, in percent of the width
 const LANE = 34;
 const THIN = 24;
 const TOP = 24;
+/** The number of points in time at which the running agents are counted for the bottom lane. */
 const BUSY_STEPS = 120;
 const FOLD_MS = 120_000; // an idle period is folded if it exceeds this and a fifth of the run
 const FOLDED = 0.04; // the share of the width that a folded period takes
@@ -63,6 +68,7 @@ const OUTCOME_LABELS: Record<Outcome, string> = {
   interrupted: 'interrupted',
   'agent-failed': 'agent failed',
 };
+/** The CSS class of a bar, by the attempt's outcome. */
 const OUTCOME_CLASSES: Record<Outcome, string> = {
   running: 'running',
   candidate: 'beaten',
@@ -106,6 +112,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
     return bars.reduce((count, bar) => count + (bar.start <= time && time < bar.worked ? 1 : 0), 0);
   });
   const most = Math.max(1, ...busy);
+  // The last bar of each task on the critical path. A line is drawn under these bars.
   const chain = critical.flatMap((id) => {
     const own = shown.filter((each) => each.task === id);
     return own.toSorted((a, b) => a.end - b.end).slice(-1);
@@ -173,10 +180,12 @@ export function timeline(view: RunView, now: number): Timeline | null {
   return { picture, critical, sentence };
 }
 
+/** Draws one attempt. A landed, outscored or candidate attempt has two parts: the agent's work, and the wait for the checks. */
 function renderBar(bar: Bar, all: readonly Bar[], place: Place): Markup {
   const className = OUTCOME_CLASSES[bar.outcome];
   const next = all.find((other) => other.lane === bar.lane && other.start > bar.start);
-  // If the agent starts another attempt while this change waits for the checks, the rest of the wait is drawn as a thin strip.
+  // The bar has its full height until the next bar in its lane starts. If the attempt still waits for the checks by then, the
+  // rest of the wait is drawn as a thin strip.
   const clear = Math.max(bar.worked, Math.min(bar.end, next?.start ?? bar.end));
   const gated = bar.outcome === 'landed' || bar.outcome === 'outscored' || bar.outcome === 'candidate';
   const body = gated ? bar.worked : clear;
@@ -264,6 +273,7 @@ interface Scale {
   /** The position of a time, from 0 to 1. `back` is the inverse. */
   at(time: number): number;
   back(share: number): number;
+  /** The marks of the time axis, labelled with the time since `zero`. */
   ticks(zero: number): { readonly time: number; readonly text: string }[];
   readonly folds: readonly { readonly from: number; readonly to: number }[];
 }
@@ -291,6 +301,7 @@ function timeScale(begin: number, end: number, spans: readonly { readonly start:
     }
     return Math.min(1, Math.max(0, share + ((time - begin - before) / work) * shareOfWork));
   };
+  // Inverts `at` by bisection.
   const back = (share: number): number => {
     let [low, high] = [begin, end];
     for (let i = 0; i < 40; i++) {

@@ -1,4 +1,7 @@
-/** Follows the transcripts of a run to show what each agent is doing now and its last message. */
+/**
+ * Follows the transcripts of a run's attempts, to show what each agent is doing now and what it last said. An attempt can have
+ * two transcripts: that of the agent that does the task, and that of the agent that reviews its change.
+ */
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../features/run/history/transcripts.ts';
@@ -15,7 +18,7 @@ export interface Activity {
   readonly said: string | null;
 }
 
-/** One event of the run's event stream. */
+/** One thing that an agent did, such as a message or a tool call, for the progress events of `skein run`. */
 export interface AgentStep extends Pick<Activity, 'task' | 'fence' | 'role'> {
   readonly kind: string;
   readonly tool: string | null;
@@ -25,8 +28,13 @@ export interface AgentStep extends Pick<Activity, 'task' | 'fence' | 'role'> {
 const TEXT_MAX = 500; // `skein logs` has the rest
 const STEP_TYPES: ReadonlySet<string> = new Set(['message', 'tool-call', 'denial', 'retry', 'error', 'truncated']);
 
+/** Tracks the activity of all tasks of one run. The caller calls `poll` repeatedly with the run's current records. */
 export class ActivityWatch {
   readonly #transcripts: RunTranscripts;
+  /**
+   * By task id: its record at the last poll, the number of its last attempt that has ended, and the readers of its current
+   * attempt.
+   */
   readonly #tasks = new Map<string, { record: work.TaskRecord | null; closedFence: number; trackers: Tracker[] }>();
   #isFirst = true;
 
@@ -34,7 +42,7 @@ export class ActivityWatch {
     this.#transcripts = new RunTranscripts(repository, run);
   }
 
-  /** Returns the steps since the last call. The first call only catches up, and returns none. */
+  /** Reads the transcripts, and returns the steps since the last call. The first call only catches up, and returns none. */
   poll({ run, tasks }: RunView): AgentStep[] {
     const steps: AgentStep[][] = [];
     const roles = run.spec.reviewer === undefined ? (['agent'] as const) : (['agent', 'reviewer'] as const);
@@ -43,10 +51,12 @@ export class ActivityWatch {
       const { id } = task.spec;
       const known = this.#tasks.get(id) ?? { record: null, closedFence: -1, trackers: [] };
       this.#tasks.set(id, known);
+      // An unchanged task without a running agent cannot have new events.
       if (known.record === task && !hasProcess(task)) continue;
       known.record = task;
       for (const { fence, outcome } of task.attempts) {
         if (fence <= known.closedFence) continue;
+        // The first poll skips the transcripts of attempts that have already ended.
         if (!this.#isFirst || outcome === 'running') {
           if (known.trackers[0]?.activity.fence !== fence)
             known.trackers = roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts));
@@ -68,17 +78,19 @@ export class ActivityWatch {
   }
 }
 
-/** One line, safe for a terminal. */
+/** Formats an activity as one line that is safe to print in a terminal. */
 export function activityText({ role, doing, said }: Activity, style: Style): string {
   const shortened = doing === null || said === null ? doing : clip(style, clean(doing), Math.floor(style.width / 2));
   const parts = [shortened, said === null ? null : `"${said}"`].filter((part) => part !== null);
   return clean(`${role === 'reviewer' ? 'reviewer: ' : ''}${parts.join(` ${symbol(style, 'between')} `)}`);
 }
 
+/** Whether an agent may be running for the task. In the state `vetting`, its change is being evaluated or reviewed. */
 function hasProcess({ state }: work.TaskRecord): boolean {
   return state === 'working' || state === 'vetting';
 }
 
+/** Reads one transcript incrementally, and keeps `activity` up to date. */
 class Tracker {
   readonly #read: () => readonly TranscriptEvent[];
   #hasMessage = false;
@@ -91,8 +103,8 @@ class Tracker {
   }
 
   /**
-   * Reads the new events. Of plain output only the last line becomes a step, so that a noisy script does not flood the event
-   * stream.
+   * Reads the new events, and returns them as steps. Among the new plain output (stdout and stderr), only the last line becomes a
+   * step, so that a noisy script does not flood the progress events.
    */
   read(): AgentStep[] {
     const events = this.#read();
@@ -110,6 +122,7 @@ class Tracker {
     });
   }
 
+  /** Updates `activity` from an event. Plain output counts as the last message only until the agent has sent a real message. */
   #note({ type, tool }: TranscriptEvent, text: string): void {
     const isPlain = type === 'stdout' || type === 'stderr';
     if (isPlain && this.#hasMessage) return;

@@ -1,6 +1,6 @@
 /**
- * Runs CLI commands as child processes for the MCP and A2A servers. A call then behaves exactly like the command, and `end` stops
- * the ones that are still running.
+ * Runs `skein` commands as child processes on behalf of a server (HTTP, MCP or A2A). A request then behaves exactly like the
+ * command. `Calls.end` stops the commands that are still running.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -32,9 +32,10 @@ export class Calls {
   }
 
   /**
-   * Starts a command. `onLine` receives each line of its standard error, parsed as `event` if it is JSON. `stdin` is its standard
-   * input, or a function that produces it from the child's identity (null if the child has already exited). If this process dies
-   * before that function resolves, the child reads empty input.
+   * Starts a command. `onLine` receives each line of its standard error, and as `event` the parsed line if it is JSON.
+   *
+   * `stdin` is the command's standard input. It may be a function, which receives the child's process identity (null if the child
+   * has already exited) and returns the input. If this process dies before the function resolves, the child reads empty input.
    */
   start(
     args: readonly string[],
@@ -80,8 +81,8 @@ export class Calls {
 }
 
 /**
- * Encodes task texts from a client as JSON for `skein run -`, where they stay plain text. On a command line, parentheses in a
- * message could name checks, which are executed as commands.
+ * Encodes task texts from a client as JSON for the standard input of `skein run -`, where they stay plain text. They must not go
+ * on the command line: there, parentheses in a task's text can name a check, which would be executed as a shell command.
  */
 export function encodeTasks(texts: readonly string[], ids: readonly string[] = []): string {
   return JSON.stringify(
@@ -92,7 +93,7 @@ export function encodeTasks(texts: readonly string[], ids: readonly string[] = [
   );
 }
 
-/** Converts the run flags that the user gave back into command-line arguments. */
+/** Converts the parsed flags of `skein run` (those in `RUN`) back into command-line arguments. */
 export function runFlagArguments(flags: Parsed): readonly string[] {
   return Object.entries(RUN).flatMap(([name, { type, multiple }]) => {
     if (type === 'boolean') return flags.on(name) ? [`--${name}`] : [];

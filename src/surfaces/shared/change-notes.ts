@@ -8,7 +8,10 @@ type Task = RunSummary['tasks'][number];
 
 const FILES_SHOWN = 5;
 
-/** One line each. Flags among `shown` are left out, because the caller lists those as reasons for review. */
+/**
+ * Returns one line for each note. `shown` are the flags that the caller already lists as reasons for review, and they are left
+ * out.
+ */
 export function changeNotes(task: Task, shown: Task['flagged'] = task.needsReview): string[] {
   const { flagged = [], regenerated } = task;
   const notes = flagged

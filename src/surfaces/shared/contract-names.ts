@@ -2,7 +2,10 @@
 import type { Outcome } from '../../platform/index.ts';
 import { hint } from './nearest.ts';
 
-/** The type that `word` names: a full type, or the name in it, such as `ticket` for `shop.event.ticket.v1`. */
+/**
+ * Resolves `word` to one of `types`. It may be a full type or its short name, such as `ticket` for `shop.event.ticket.v1`. `role`
+ * describes the types in the error message, as in "an input of the fleet shop".
+ */
 export function typeNamed(word: string, types: readonly string[], role: string): Outcome<string> {
   const matches = types.includes(word) ? [word] : types.filter((type) => contractShortName(type) === word);
   if (matches.length === 1) return { ok: true, value: matches[0]! };

@@ -1,6 +1,7 @@
 /**
- * The types that the command table declares for flag values, and with which `parseFlags` validates and converts them.
- * Commands were released with slightly different notations for the same kind of value, and each type keeps its own.
+ * The types of the values of command-line flags. A flag declares its type, and `parseFlags` (in `flags.ts`) uses that to validate
+ * and convert the value. Some types are nearly alike, such as `DATE` and `LENIENT_DATE`, because released commands accept
+ * slightly different notations and must keep doing so.
  */
 
 export interface FlagType<T = unknown> {
@@ -12,7 +13,7 @@ export interface FlagType<T = unknown> {
   readonly range?: readonly [min: number, max: number];
   /** The canonical spellings of all valid values. */
   readonly choices?: readonly string[];
-  /** The next step after an invalid value. Default: the command's help. */
+  /** The advice that the error gives after an invalid value. Default: the command that shows the help. */
   readonly next?: string;
   /** Returns null if the text is invalid. */
   parse(text: string): T | null;
@@ -20,9 +21,9 @@ export interface FlagType<T = unknown> {
   uniqueKey?(text: string): string;
 }
 
-/** Admits every notation that `Number` reads, such as `1e3`, `0x10` and `.5`. */
+/** A `notation` for `number` and `integer` that admits everything that `Number` reads, such as `1e3`, `0x10` and `.5`. */
 export const ANY_NOTATION = /^/;
-/** Admits leading zeros. */
+/** A `notation` that admits only digits, including leading zeros. */
 export const DIGITS = /^\d+$/;
 const NO_LEADING_ZEROS = /^(?:0|[1-9]\d*)$/;
 /** A decimal number with an optional sign and exponent. */
@@ -50,7 +51,7 @@ function formatRange(min: number, max: number): string {
   return max >= Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
 }
 
-/** `normalize` maps other accepted spellings to one of the choices. */
+/** One of a fixed set of words. `normalize` maps other accepted spellings to one of the choices. */
 export function oneOf(choices: readonly string[], normalize = (text: string): string => text): FlagType<string> {
   return {
     expected: `one of ${choices.join(', ')}`,
@@ -70,6 +71,7 @@ export function numberMatching(notation: RegExp, expected: string, example: stri
   return custom(expected, example, (text) => (notation.test(text) ? Number(text) : null));
 }
 
+/** A copy of the type that also rejects the values for which `isValid` is false. */
 function restrict<T>(type: FlagType<T>, isValid: (value: T) => boolean): FlagType<T> {
   return {
     ...type,
@@ -111,7 +113,7 @@ export const HTTP_URL = custom('an http or https URL', 'https://skein.example.co
   /^https?:$/.test(URL.parse(text)?.protocol ?? '') ? text : null,
 );
 
-/** In milliseconds, rounded up. */
+/** A duration such as `30s` in one of the `units`. It is converted to milliseconds, rounded up. */
 function duration(units: readonly string[]): FlagType<number> {
   return custom(`a duration in ${units.join(', ').replace(/, (\w+)$/, ' or $1')}`, '30s', (text) => {
     const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([a-z]+)$/.exec(text) ?? [];
@@ -119,20 +121,20 @@ function duration(units: readonly string[]): FlagType<number> {
   });
 }
 
-/** In milliseconds; may be zero. */
+/** A duration in any unit, converted to milliseconds. It may be zero. */
 export const DELAY = duration(Object.keys(UNIT_MS));
 
-/** In milliseconds; never zero. */
+/** A duration above zero and up to `msMax`, converted to milliseconds. */
 export function timeout(msMax = Infinity): FlagType<number> {
   const type = restrict(duration(['ms', 's', 'm']), (ms) => ms > 0 && ms <= msMax);
   return { ...type, expected: `${type.expected}, ${msMax === Infinity ? 'above zero' : `from 1ms to ${msMax / 60_000}m`}` };
 }
 
-/** In milliseconds since the epoch. */
+/** An ISO 8601 time with a zone, converted to milliseconds since the epoch. */
 export const DATE = custom('an ISO 8601 time with a zone', '2030-01-31T09:00Z', (text) => {
   const day = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
   const time = Date.parse(text);
-  // `Date` would take 30 February for a day in March.
+  // Check that the day exists, because `Date` would read 30 February as a day in March.
   return day !== undefined && !Number.isNaN(time) && new Date(day).toJSON().startsWith(day) ? time : null;
 });
 
@@ -152,13 +154,15 @@ export const TARGET_TIME = custom<TargetTime>('a time of today (14:30, 14:30:05)
   return hours === undefined ? null : (now) => new Date(now).setHours(Number(hours), Number(minutes), Number(seconds), 0);
 });
 
-/** A fraction above 0 and at most 1. */
+/** A percentage or a decimal fraction, converted to a number above 0 and at most 1. */
 export const SHARE = custom('a percentage, or a fraction with a decimal point', '95%', (text) => {
-  // Dividing by 100 would give 0.07000000000000001 for 7 %, which rounds up to one member more.
+  // Shift the decimal point with an exponent, so that the result is the closest possible number. Dividing by 100 can give a
+  // slightly larger one, and a quorum that is rounded up would then need one member too many.
   const share = /^\d+(\.\d+)?%$/.test(text) ? Number(`${text.slice(0, -1)}e-2`) : /^\d*\.\d+$/.test(text) ? Number(text) : 0;
   return share > 0 && share <= 1 ? share : null;
 });
 
+/** How many members must answer: a fraction of them, or an absolute `count`. */
 export type Quorum = number | { readonly count: number };
 
 export const QUORUM = custom<Quorum>('a whole number, a fraction or a percentage', '95%', (text) =>

@@ -1,4 +1,4 @@
-/** The flag parser, the declaration of a flag, and the flags that several commands share. Does no I/O. */
+/** The parser for command-line flags, the type that declares a flag, and the flags that several commands share. Does no I/O. */
 import { parseArgs } from 'node:util';
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -21,13 +21,20 @@ export interface Flag {
   /** The parser validates and converts the value with this type. Without a type, any text is passed to the command. */
   readonly accepts?: FlagType;
   /**
-   * Replaces `accepts` for a subcommand, which is the first argument. Null turns validation off. A key that ends in a slash, such
-   * as `halt/`, matches every argument with that prefix. `NO_SUBCOMMAND` matches a command line without arguments.
+   * Overrides `accepts` for particular subcommands. The key is the command's first positional argument, and a null type turns
+   * validation off. A key that ends in a slash, such as `halt/`, matches every argument with that prefix. The key `NO_SUBCOMMAND`
+   * matches a command line without positional arguments.
    */
   readonly acceptsIn?: Readonly<Record<string, FlagType | null>>;
-  /** Whether help states the range of the type. Limits that only guard against absurd values are not worth stating. */
+  /**
+   * Whether the help text shows the `range` of the `accepts` type. Leave it unset for limits that only guard against absurd
+   * values.
+   */
   readonly showsRange?: true;
-  /** Makes the flag mandatory. The error says what the value is, and gives a whole command line. */
+  /**
+   * Makes the flag mandatory. If it is missing, the error describes the value with `what`, and suggests the command line
+   * `example`.
+   */
   readonly required?: { readonly what: string; readonly example: string };
   /** Flags that must be given with this one. */
   readonly needs?: readonly string[];
@@ -108,7 +115,7 @@ export const FAIL_ON: Flags = {
   },
 };
 
-/** For every command that relaxes a restriction: see `cli/confirmation.ts`. */
+/** For every command that asks for confirmation before it relaxes a restriction, such as a halt or a limit. */
 export const YES: Flags = { yes: { type: 'boolean', help: 'Skip the confirmation prompt' } };
 
 /** For every command that works on a state directory: see `home.ts`. */
@@ -131,8 +138,10 @@ export const READ_AS: Flags = {
   },
 };
 
+/** The coding agent programs that Skein has built-in settings for. */
 const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider', 'copilot', 'qwen', 'pi'];
 
+/** The flags of `skein run`. */
 export const RUN: Flags = {
   message: { type: 'string', short: 'm', multiple: true, value: 'TEXT', help: 'Add a task' },
   ...READ_AS,
@@ -251,7 +260,10 @@ export interface Parsed {
   values<T>(name: string): readonly T[];
 }
 
-/** Checks a command line against everything that its flags declare. With `--help`, only the syntax is checked. */
+/**
+ * Parses a command line, and validates it against the declarations in `flags`. `argumentsMax` is the most positional arguments
+ * that the command takes. With `--help`, only the syntax is checked.
+ */
 export function parseFlags(command: string, args: readonly string[], flags: Flags, argumentsMax: number): Outcome<Parsed> {
   const known = { ...flags, ...COMMON };
   const options = Object.fromEntries(
@@ -329,6 +341,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
   };
 }
 
+/** The type of a flag's value for this subcommand, or null if the value is not validated. */
 function declaredType({ accepts, acceptsIn = {} }: Flag, firstArgument: string | undefined): FlagType | null {
   const key = firstArgument?.replace(/\/.*/s, '/') ?? NO_SUBCOMMAND;
   return (Object.hasOwn(acceptsIn, key) ? acceptsIn[key] : accepts) ?? null;
@@ -352,6 +365,7 @@ function checkRelations(command: string, name: string, flags: Flags, given: Read
   return usage(`--${name} cannot be combined with --${conflict}${reason}`, `pass either --${name} or --${conflict}`);
 }
 
+/** Converts the values of one flag, and rejects an invalid value or a repeated `uniqueKey`. */
 function convertValues(command: string, name: string, type: FlagType, texts: readonly string[]): Outcome<readonly unknown[]> {
   const values = texts.map((text) => type.parse(text));
   const invalid = texts[values.indexOf(null)];

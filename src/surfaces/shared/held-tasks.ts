@@ -12,8 +12,9 @@ import { hint } from './nearest.ts';
 export interface HeldTasks {
   readonly run: string;
   readonly view: RunView;
-  /** The tasks that were named, or all held ones if none was. */
+  /** The tasks that the arguments name or, if they name none, all tasks of the run that are held for review. */
   readonly tasks: readonly work.TaskRecord[];
+  /** Whether the arguments name any task. */
   readonly named: boolean;
 }
 

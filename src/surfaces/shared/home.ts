@@ -11,7 +11,10 @@ export function resolveHome(flags: Parsed, surface: Surface, { create = false } 
   return locateHome({ cwd: surface.cwd, env: surface.env, home: flags.text('home'), create });
 }
 
-/** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
+/**
+ * Opens the handle (of the type `Fleet`) to the halts, ledgers and runs of the state directory, which may be outside any git
+ * repository.
+ */
 export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Fleet>> {
   return openDirectory(
     { ...locationFromFlags(flags, surface), create },

@@ -15,6 +15,7 @@ export function nextStep(run: string, { spec, state, attempts, cancelledBy }: wo
   if (last.outcome === 'agent-failed') return `${logs} shows why the agent failed; ${retry}`;
   const [first] = last.violations;
   const change = last.change === null ? '' : `git show ${last.change.slice(0, 12)} shows the change; `;
+  // The advice depends on the first rule that the last attempt broke. A task in the state `open` has no attempts left.
   switch (first?.rule ?? 'none') {
     case 'outside-claim':
       return `add the file to the task's claims and start a new run, or ${retry}`;

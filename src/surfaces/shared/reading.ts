@@ -18,6 +18,7 @@ export async function readRun(runs: Fleet, run: string, surface: Pick<Surface, '
   if (!found.ok) return found;
   const reading = found.value;
   const { phase } = reading.view.run;
+  // `stored` means that no process has the run open. If the run has not ended, its process must have died.
   const interrupted = reading.state === 'stored' && phase !== 'finished' && phase !== 'stopped';
   const now = reading.state === 'live' ? surface.now() : reading.asOf;
   const report = await runs.reportOf(run);

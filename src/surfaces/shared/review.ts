@@ -1,6 +1,6 @@
 /**
- * Reads the messages and changes that await a person's approval, for `skein review`, with the commands that approve or reject
- * them.
+ * Reads what awaits a person's approval, for `skein review`: the messages that a fleet's policy holds, and the held changes of a
+ * run. Each comes with the commands that approve or reject it.
  */
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -13,7 +13,10 @@ import { iso, taskDocument } from './summary.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
-/** The messages that await approval. Null if the arguments name a run or a task, or if a state directory has no flow. */
+/**
+ * The messages that await approval. `words` are the command's positional arguments. Returns null if they name a run or a task
+ * instead of approval requests, or if the state directory has no flow (the engine that runs a fleet's agents).
+ */
 export async function waitingMessages(
   deployment: Deployment,
   words: readonly string[],
@@ -24,11 +27,15 @@ export async function waitingMessages(
   return deployment.kind === 'directory' && found.flows.length + found.unreadable.length === 0 ? null : found;
 }
 
-/** `words` are approval ids, or a run and its tasks. `flags` are added to the commands for messages. */
+/**
+ * Reads the messages and changes to review. `words` are either approval ids, or a run and its tasks. `flags` are appended to the
+ * suggested commands for messages. In the result, `named` says whether `words` selected particular items.
+ */
 export async function readReview(deployment: Deployment, words: readonly string[], flags: readonly string[]) {
   const waiting = await waitingMessages(deployment, words, true);
   const messages = waiting && listMessages(waiting, flags);
   const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
+  // Leave out the changes if there are no runs, or if the user has asked for particular messages.
   if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
     return { run: null, tasks: [], held: [], named: words.length > 0, messages };
   const { run, named, tasks: records } = unwrap(await heldTasks(runs, words));

@@ -1,7 +1,7 @@
 /**
- * The schemas of the JSON documents that Skein prints, from which `schema/*.json` is generated. A published version may gain
- * fields, but none is removed or changes its meaning; that needs a new version. Money is in millionths of a USD, and times are in
- * milliseconds or ISO 8601.
+ * The schemas of the JSON documents that Skein prints, from which `schema/*.json` is generated. `described` attaches a
+ * description to a schema. A published version may gain fields, but removing a field or changing its meaning needs a new version.
+ * Money is in millionths of a USD, and times are in milliseconds or ISO 8601.
  */
 import { type Static, type TSchema, Type } from 'typebox';
 import { described } from '../../core/protocol/described.ts';
@@ -37,6 +37,7 @@ const Verdict = Type.Object(
 
 const Violation = Type.Object({ rule: Text, detail: Text }, closed);
 
+/** One attempt of an agent at a task. `fence` serves as its number, and `tier` is its level of escalation. */
 const Attempt = Type.Object(
   {
     fence: described("Fencing token of the attempt's lease. It increases with every attempt of the task.", Count),
@@ -172,11 +173,13 @@ const Task = Type.Object(
   closed,
 );
 
+/** A problem that a probe found in the repository. `show` is a command that reproduces it. */
 const Finding = Type.Object(
   { kind: Text, title: Text, detail: Text, path: orNull(Text), line: orNull(Count), show: Text },
   closed,
 );
 
+/** One execution of a probe. `says` describes what it looks for, and the state `passed-over` means that it was skipped. */
 const Probe = Type.Object(
   {
     name: Text,
@@ -203,6 +206,7 @@ const amounts = {
   files: Type.Optional(Count),
 };
 
+/** The limits that apply to a run. `agentsMax` and `atOnce` limit the number of concurrent agents. */
 const LimitsInForce = Type.Object(
   {
     agentsMax: Count,
@@ -238,8 +242,13 @@ const AgentInForce = Type.Object(
 const CheckInForce = Type.Object({ name: Text, command: Text, kind: Text, source: Text }, closed);
 const Versions = Type.Object({ skein: Text, node: Text, platform: Text }, closed);
 const Sandbox = Type.Enum(['full', 'network only', 'none']);
+/** The agent programs that are installed on the PATH, but that the run does not use. */
 const Found = Type.Array(Type.Object({ name: Text, command: Text }, closed));
 
+/**
+ * The state or result of a run. In `swarm`, `worth` says whether concurrent agents pay off, `makespanMs` is the estimated
+ * duration with them, and `sequentialMs` is the duration with one agent.
+ */
 export const RunSummary = Type.Object(
   {
     schema: Type.Literal('skein.run-summary.v1'),
@@ -354,6 +363,7 @@ const event = <K extends string, P extends Record<string, TSchema>>(type: K, pro
     closed,
   );
 
+/** A progress event. In the `plan` event, `attemptsMost` and `minutesMost` are upper bounds for the run. */
 export const RunEvent = Type.Union(
   [
     event('plan', {
@@ -389,7 +399,14 @@ export const RunEvent = Type.Union(
 );
 export type RunEvent = Static<typeof RunEvent>;
 
-/** The estimate for a run from a simulation in virtual time. No work was done. */
+/**
+ * The estimate for a run, from simulations in which no real work is done.
+ * - `model.spread` is the ratio of the 90th percentile of an attempt's duration to the median.
+ * - `gate` has the duration of the checks for one landing, how many checks there are, and how many were measured earlier.
+ * - `makespanMs` is the duration of the run, and `byAgents` gives it for several numbers of concurrent agents.
+ * - `wouldLand` is the number of tasks that would land, and `wouldLandInTime` the number within the time limit.
+ * - `agentsThatPay` is the largest useful number of agents. More would shorten the run by less than 10 %.
+ */
 const Rehearsal = Type.Object(
   {
     mode: Type.Literal('rehearsal'),
@@ -425,6 +442,7 @@ const Rehearsal = Type.Object(
 );
 export type RehearsalDocument = Static<typeof Rehearsal>;
 
+/** The output of `skein plan`: what a run would do. A task's `startMs` and `finishMs` are estimates. */
 export const PlanDocument = Type.Object(
   {
     schema: Type.Literal('skein.plan.v1'),
@@ -495,6 +513,7 @@ export const PlanDocument = Type.Object(
 );
 export type PlanDocument = Static<typeof PlanDocument>;
 
+/** The totals of one side of a comparison, which is a run or an agent. `refused` counts rejected attempts. */
 const Figures = Type.Object(
   {
     tasks: Count,
@@ -534,6 +553,7 @@ export const Comparison = Type.Object(
 );
 export type Comparison = Static<typeof Comparison>;
 
+/** The document that any command prints when it fails. */
 export const ProblemDocument = Type.Object(
   {
     schema: Type.Literal('skein.problem.v1'),

@@ -1,4 +1,7 @@
-/** The JSON documents of `skein status`: of a run, of a state directory without one, and of a cluster. */
+/**
+ * The JSON documents of `skein status`. There are three: for a run, for a state directory without a run, and for a cluster. In
+ * them, `attention` lists what needs an operator, and the state `stored` means that no process has the run or flow open.
+ */
 import type { DirectoryStatus, Flows, HostsStatus, Status } from '../../operations/index.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
@@ -33,6 +36,7 @@ export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: RunSta
   return { ...document, ...(hosts && hostFields(hosts)) };
 }
 
+/** The status of one fleet or flow. `letters` is the number of dead letters of each agent. */
 export function flowDocument({ name, pid, nodes, halt, asOf, status, letters }: Flows['flows'][number]): object {
   const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
   const state = pid === null && (nodes ?? []).length === 0 ? 'stored' : 'live';
@@ -47,7 +51,10 @@ function withIsoTime(halt: HaltRow): object {
   return { ...halt, at: iso(halt.at) };
 }
 
-/** For each task that has not landed: what its agent is doing now, or else its last message. */
+/**
+ * For each task that has not landed: what its agent is doing now (`doing`), or else the agent's last message (`said`). `fence` is
+ * the number of the attempt.
+ */
 function agentActivities(repository: string, { reading: { view, state } }: RunStatus): Activity[] {
   const watch = new ActivityWatch(repository, view.run.spec.run);
   watch.poll(view);

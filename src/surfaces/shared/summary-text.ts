@@ -49,13 +49,18 @@ export function checkStatusText(status: string): string {
   return CHECK_STATUSES[status] ?? status;
 }
 
-/** The commands that continue a run, in order. Empty after a permanent halt. */
+/**
+ * The commands that continue a stopped run, in order: lift its halts, answer its agents, review held changes, and resume. A
+ * halt's `ends` is the command that lifts it. If that is empty, the halt is permanent, and no commands are returned.
+ */
 export function continueCommands({ run, halts, exit, reason, tasks }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
-  // After a limit, a plain resume would hit it again, so use the command with a higher limit from the exit explanation.
+  // If the run stopped at a limit, a plain resume would hit it again. The explanation of the exit code (`exit.why`) then contains
+  // a resume command with a higher limit, so extract that.
   const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
   const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : [])).slice(0, REPLIES_SHOWN);
+  // Do not suggest a resume if the run only waits for a person, and has no other task that could start.
   const onlyReview =
     awaitsPerson(reason) && tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
   return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(onlyReview ? [] : [higher])];
@@ -66,7 +71,10 @@ export function unfinishedText(summary: RunSummary): string {
   return continueCommands(summary).length > 0 ? 'continues with skein resume' : 'killed: cannot be resumed';
 }
 
-/** Describes a landed task: whether it is verified, and which reasons for review were approved or allowed. */
+/**
+ * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons for which it needed review,
+ * which either a person approved or the run's settings allowed in advance.
+ */
 export function landedStatusText({ completion = '', accepted = [], approvedBy }: Task): string {
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
   if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;

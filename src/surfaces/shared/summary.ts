@@ -1,6 +1,9 @@
 /**
- * Builds the JSON summary of a run and its exit code from the run's committed records, and the JSON document of a plan. Unknown
- * figures are reported as `unknown`, not estimated. In check results, `green` means passed and `red` failed.
+ * Builds the JSON summary of a run and its exit code from the run's committed records (a `RunView`), and the JSON document of a
+ * plan. Unknown figures are reported as `unknown`, not estimated. `schema.ts` describes the fields.
+ *
+ * A task is `given` if the user wrote it, and not if Skein found it with a goal. The task state `open` means that it has no
+ * attempts left. An attempt's `fence` is its number, and `said` is the agent's last message.
  */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { liftCommand, formatHalt } from '../../operations/halt-text.ts';
@@ -21,7 +24,9 @@ const FAILURE_MAX = 1000; // characters of an agent's error; the run keeps the f
 export interface SummaryContext {
   readonly versions: RunSummary['versions'];
   readonly now: number;
+  /** Set by `--fail-on open`: also exit with 1 if a check still fails, or if a task that Skein found is left open. */
   readonly failOnOpen: boolean;
+  /** The agent programs that are installed on the PATH, but that the run does not use. */
   readonly agentsFound: Prepared['agentsFound'];
   readonly notes: readonly string[];
   /** The path of the run's HTML report. */
@@ -38,6 +43,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
   const { run } = view;
   const { spec } = run;
   const halts = haltsCoveringRun(view, context.halts ?? []);
+  // If a halt stopped the run, the run's `detail` starts with the id of that halt.
   const stoppedIt = ({ id }: HaltRow | RunSummary['halts'][number]): boolean => run.detail.startsWith(`${id} `);
   const halt = run.phase === 'stopped' ? (halts.find(stoppedIt) ?? halts[0]) : undefined;
   return {
@@ -100,6 +106,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
 export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
   const missing = tasks.filter((task) => task.spec.given && task.state !== 'landed');
+  // Some checks cannot judge a change. `tipBaseline` has the results for the branch's tip once they differ from the baseline.
   if (run.reason === 'baseline-failed' && ((run.tipBaseline ?? run.baseline)?.unusable ?? []).length > 0) {
     const paid = tasks.some(({ attempts }) => attempts.length > 0);
     const what = paid ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
@@ -121,7 +128,8 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   if (run.phase === 'stopped' && run.reason === 'login')
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
-  // Killed, but not by the user: by a halt that has since been lifted, or because the halt record was unreadable.
+  // The run was killed, but not by the user, who leaves no detail or "asked to stop at once". So the cause was a halt that has
+  // since been lifted, or an unreadable halt record.
   if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
     return { code: 3, why: `${withDetail(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'landing-refused')
@@ -144,6 +152,7 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
     ];
     return { code: 1, why: parts.join('; ') };
   }
+  // An attempt's `over` is the resource limit that ended it. Exit with 3 if such limits explain every unfinished task.
   const limited = missing.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
   if (limited.length > 0 && missing.every((task) => limited.includes(task) || task.state === 'blocked'))
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
@@ -179,6 +188,7 @@ function notDoneText(tasks: readonly work.TaskRecord[]): string {
   return `${tasks.length} ${tasks.length === 1 ? 'task is' : 'tasks are'} not done: ${tasks.map(({ spec }) => spec.id).join(', ')}`;
 }
 
+/** Explains a stop at the cost limit, and suggests resuming with twice the limit. */
 function costLimitText(run: work.RunRecord): string {
   const { costMax } = run.spec.limits;
   const more =
@@ -188,6 +198,7 @@ function costLimitText(run: work.RunRecord): string {
   return `${withDetail(run, 'stopped by the cost limit')}${more}`;
 }
 
+/** Explains a stop at the time limit, and suggests twice the limit, or none if even the baseline checks did not finish. */
 function timeLimitText(run: work.RunRecord): string {
   const { limits, run: id } = run.spec;
   const minutes = run.baseline === null ? 'none' : Math.max(1, Math.ceil((2 * limits.wallTime) / 60_000));
@@ -252,6 +263,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
 /** An upper bound on the number of paid attempts, not counting repeats after merge conflicts. */
 export function maxAttemptCount(prepared: Prepared): number {
   const { tasks, limits, routing } = prepared.spec;
+  // A `senior` agent gets one more attempt at each task that is not assigned to a particular agent.
   const escalations = routing?.senior === undefined ? 0 : tasks.filter(({ agent }) => agent === null).length;
   return tasks.length * limits.attemptsMax + escalations;
 }
@@ -262,7 +274,7 @@ export function commandLine(argv: readonly string[]): string {
 }
 
 function limitsDocument(limits: work.Limits): RunSummary['limits'] {
-  // Report the limits that the user set, without the host's details on sharing and remote slots.
+  // Report only the limits that the user set. `agentsShared` and `agentsElsewhere` are internal to scheduling.
   const { wallTime, agentsShared: _, agentsElsewhere: __, ...rest } = limits;
   return { ...rest, wallTimeMs: wallTime };
 }
@@ -281,7 +293,10 @@ function haltsCoveringRun({ run, tasks }: RunView, halts: readonly HaltRow[]): R
     });
 }
 
-/** The usage per agent. The cost is `unknown` if any attempt's is, and so are tokens that were never reported. */
+/**
+ * The usage of each agent, including the reviewer. The cost is `unknown` if any of the agent's attempts has an unknown cost, and
+ * the tokens are `unknown` if it reported none. Changes that a person or git made are not counted as attempts.
+ */
 function usageByAgent({ run, tasks }: RunView): RunSummary['used'] {
   const attempts = tasks
     .flatMap((task) => task.attempts)
@@ -307,7 +322,10 @@ export function verdictDocument(verdict: work.VerdictSummary): RunSummary['tasks
   return { check, status, cause, passed, failed, skipped, findings, durationMs, cached };
 }
 
-/** Estimates whether concurrent agents would help. Only for runs that looked for work, because it loads the planner. */
+/**
+ * Estimates whether concurrent agents would speed up the tasks that the run found. Returns null for a run without probes, which
+ * avoids loading the planner.
+ */
 export async function estimateSwarm(view: RunView): Promise<SwarmView | null> {
   return view.probes.length === 0 ? null : (await import('../../features/run/plan/swarm.ts')).estimateParallelism(view);
 }
@@ -414,6 +432,7 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
   };
 }
 
+/** The fields that only a landed task has: whether and how it is verified, and who approved it. */
 function landingFields({
   verdicts,
   verifiedBy = [],

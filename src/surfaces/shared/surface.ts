@@ -26,18 +26,21 @@ export interface Surface {
   readonly cwd: string;
   readonly platform: string;
   readonly versions: RunSummary['versions'];
+  /** Opens the handle to all runs of a git repository. */
   readonly openFleet: OpenFleet;
   /** Loads the goals that `--goal` can name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
   now(): number;
   /** Prompts for one line of input. Resolves with null if there is no interactive terminal. */
   ask(question: string): Promise<string | null>;
+  /** Calls `tick` repeatedly. Like `onSignal`, it returns a function that cancels the calls. */
   every(ms: number, tick: () => void): () => void;
   onSignal(listener: (signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP') => void): () => void;
 }
 
 export type ExitCode = 0 | 1 | 2 | 3 | 4;
 
+/** The exit code for each kind of `Problem`, which is a failure with a message (`what`) and a suggested fix (`next`). */
 export const EXIT: Record<Problem['kind'], ExitCode> = { refused: 1, usage: 2, policy: 3, missing: 4 };
 
 export function wantsJson(surface: Surface, flag: boolean): boolean {
@@ -48,7 +51,10 @@ export function streamStyle(surface: Surface, stream: Terminal): Style {
   return styleFor(stream, surface.env, surface.platform);
 }
 
-/** Prints a command's result. If the JSON is redirected and stderr is a terminal, the text is printed there too. */
+/**
+ * Prints a command's result: `document` if `json` is set, and otherwise the text from `lines`. If the JSON is redirected and
+ * stderr is a terminal, the text is also printed to stderr.
+ */
 export function emit(surface: Surface, json: boolean, document: unknown, lines: (style: Style) => readonly string[]): void {
   if (json) writeDocument(surface, document);
   const stream = json ? surface.stderr : surface.stdout;
@@ -65,7 +71,7 @@ export function hideLogins(text: string): string {
   return text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
 }
 
-/** What a command returns, for `main` to print: its JSON document, the same as text, and an exit code other than 0. */
+/** What a command returns for printing: its result as a JSON document and as text, and its exit code (default: 0). */
 export interface Reply {
   readonly document: object;
   readonly text: (style: Style) => readonly string[];
@@ -73,8 +79,8 @@ export interface Reply {
 }
 
 /**
- * Prints the reply or the `ProblemError` that a command ends with. A plain exit code means that the command has printed its own
- * output.
+ * Awaits a command, prints its reply or its `ProblemError`, and returns the exit code. If the command resolves with only an exit
+ * code, it has printed its own output.
  */
 export async function conclude(surface: Surface, json: boolean, ending: Promise<ExitCode | Reply>): Promise<ExitCode> {
   try {

@@ -8,6 +8,7 @@ import { stripVTControlCharacters } from 'node:util';
 
 export type Tone = 'plain' | 'dim' | 'strong' | 'conflict' | 'alarm';
 
+/** What an output stream can show: its width in columns, whether it has Unicode symbols, and how to colour text. */
 export interface Style {
   readonly width: number;
   readonly unicode: boolean;
@@ -37,6 +38,7 @@ export function styleFor(terminal: { isTTY: boolean; columns: number; colors: nu
   };
 }
 
+/** Each symbol in Unicode and in ASCII. */
 const SYMBOLS = {
   landed: ['✓', '+'],
   working: ['▸', '>'],
@@ -103,11 +105,12 @@ export interface Cell {
   readonly tone?: Tone;
 }
 
+/** `table` never narrows a column below this width. */
 const FLEX_MIN = 12;
 
 /**
- * Formats rows as aligned lines. If they are too wide, the columns in `flex` are narrowed in that order. The last cell is not
- * padded.
+ * Formats rows as aligned lines. If they are too wide, the columns whose indexes are in `flex` are narrowed in that order. The
+ * last cell of a row is not padded.
  */
 export function table(style: Style, rows: readonly (readonly Cell[])[], flex: readonly number[], indent = 2): string[] {
   const columns = Math.max(0, ...rows.map((row) => row.length));
@@ -144,7 +147,10 @@ export function wrap(style: Style, text: string, indent: number): string[] {
   return [...lines, ' '.repeat(indent) + line];
 }
 
-/** Wraps text beside a label that is `leadCells` wide, with a hanging indent and at most `linesMax` lines. */
+/**
+ * Wraps text to the right of the label `lead`, which is `leadCells` columns wide, with a hanging indent and at most `linesMax`
+ * lines.
+ */
 export function beside(style: Style, lead: string, leadCells: number, text: string, linesMax: number): string[] {
   const lines = wrap(style, text, leadCells).map((line) => line.slice(leadCells));
   const kept = lines.slice(0, linesMax);
@@ -152,6 +158,7 @@ export function beside(style: Style, lead: string, leadCells: number, text: stri
   return kept.map((line, i) => (i === 0 ? lead : ' '.repeat(leadCells)) + line);
 }
 
+/** Formats a duration as minutes and seconds, such as `2:05`. */
 export function clock(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1000));
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;

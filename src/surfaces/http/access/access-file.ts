@@ -15,13 +15,16 @@ export interface OidcSettings {
   readonly issuer: URL;
   readonly clientId: string;
   readonly clientSecret: string;
+  /** How the client secret is sent to the provider: in the request body, or by HTTP Basic authentication. */
   readonly clientAuth: 'post' | 'basic';
   readonly scopes: readonly string[];
+  /** The name of the OpenID Connect claim that lists a person's groups. */
   readonly groupsClaim: string;
   readonly sessionMs: number;
   readonly grants: readonly Grant[];
 }
 
+/** Gives a role to everyone who matches one of the groups, email addresses or subjects (the provider's user ids). */
 export interface Grant {
   readonly role: Role;
   readonly groups: readonly string[];
@@ -40,7 +43,10 @@ export const NO_SETTINGS: AccessSettings = { oidc: null, tokens: [], requirePass
 type Env = Readonly<Record<string, string | undefined>>;
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Throws `InvalidOptionError`. */
+/**
+ * Reads and validates the file. Throws `InvalidOptionError`. In the helpers below, `at` is the path of a setting, such as
+ * `oidc.issuer`, for use in error messages.
+ */
 export async function readAccessFile(path: string, env: Env): Promise<AccessSettings> {
   const source = readSetting(path, '--access');
   const { parse } = await import('yaml');
@@ -104,6 +110,7 @@ function parseTokens(value: unknown, readSecret: (file: unknown, at: string) => 
   });
 }
 
+/** Checks that `value` is a mapping with no other keys than `keys`. Null allows any key. */
 function expectMapping(value: unknown, at: string, keys: readonly string[] | null): Fields {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(`${at} must be a mapping`);
   for (const key of Object.keys(value))

@@ -4,7 +4,11 @@ import type { OidcSettings } from './access-file.ts';
 
 type Claims = Readonly<Record<string, unknown>>;
 
-/** `sources` are the ID token and the response of the UserInfo endpoint, which may each have part of the claims. */
+/**
+ * The person with the provider's user id `subject`. They get the role of every grant that lists their subject, their verified
+ * email address or one of their groups. `sources` are the ID token and the response of the UserInfo endpoint, each of which may
+ * contain only some of the claims.
+ */
 export function personFromClaims(
   subject: string,
   sources: readonly Claims[],
@@ -28,13 +32,17 @@ export function personFromClaims(
  */
 function verifiedEmail({ email, email_verified: standard, xms_edov: entraVerified }: Claims): string | null {
   const verified = standard ?? (entraVerified === '1' || entraVerified);
-  // Some providers send the flag as text. Colons are rejected, because such an address could pass for `token:NAME`.
+  // Some providers send the flag as text. An address with a colon is rejected, because it becomes the person's name and could be
+  // mistaken for the name of a program's token, `token:NAME`.
   if ((verified !== true && verified !== 'true') || typeof email !== 'string' || !/^[^:]+@[^:]+$/.test(email)) return null;
-  // ASCII only: Unicode's rules would turn the Kelvin sign into k.
+  // Convert only ASCII letters. Unicode's rules would turn the Kelvin sign into k, so that two addresses could become equal.
   return email.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
-/** A claim's name may be a URL, so it counts as a dotted path only if there is no such claim. */
+/**
+ * Reads a claim by its exact name, or else as a dotted path into nested claims. The exact name is tried first, because it may be
+ * a URL that contains dots.
+ */
 function claimAt(claims: Claims, name: string): unknown {
   return claims[name] ?? name.split('.').reduce<unknown>((value, key) => (value as Claims | undefined)?.[key], claims);
 }

@@ -26,15 +26,19 @@ export interface AccessOptions extends TransportOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The address that the server listens on. */
   readonly host: string;
-  /** Whether other machines may use `/live` and `/act` in plain HTTP, as `skein console` has always let them. */
+  /**
+   * Whether other machines may use the console's page and its routes `/live` and `/act` over plain HTTP. `skein console` allows
+   * that for compatibility. All other routes refuse remote requests unless there is a public URL.
+   */
   readonly plainRemote: boolean;
-  /** The path of the access file. */
+  /** The path of the YAML file that configures the identity provider, roles, tokens and passkeys. */
   readonly file?: string | null;
   /** Receives warnings and the codes for registering passkeys. */
   readonly log?: (line: string) => void;
 }
 
 export interface Access {
+  /** Options for the layer in front of all routes, which handles TLS, checks the Host header and limits request rates. */
   readonly guard: Transport & Pick<GuardOptions, 'isAuthenticated' | 'credentialOf'>;
   /** Adds the middleware and the routes that come before all others. */
   install(app: Hono<HttpEnv>): void;
@@ -46,7 +50,7 @@ export interface Access {
   url(origin: string): string;
 }
 
-/** Throws a `SkeinError` for a wrong setting. */
+/** Sets up authentication from the options. Throws a `SkeinError` for a wrong setting. */
 export async function openAccess(options: AccessOptions): Promise<Access> {
   const { home, env, host, plainRemote, file = null, log = () => {} } = options;
   const transport = readTransport(options, log);
@@ -58,11 +62,13 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     throw new InvalidOptionError('require-passkey needs a host name in --public-url: browsers refuse passkeys for an IP address');
   if (plainRemote && publicUrl === null && !isLoopback(host))
     log(`other machines cannot use the console or the API in plain HTTP: ${NEEDS_TLS}`);
+  // Without OIDC, the browser authenticates with a random token that is part of the console's URL.
   const pageToken = settings.oidc === null ? newToken() : null;
   const holders = tokenHolders(settings, [pageToken, programToken(home, env)], publicUrl === null ? loginName() : 'token:api');
   const passkeys = settings.requirePasskey ? await openPasskeys(home, publicUrl, log) : null;
   const signIn = settings.oidc === null ? null : await openSignIn(settings.oidc, publicUrl!, log);
 
+  // A request with an `Authorization` header is identified by its token alone, and any other by its session cookie.
   const authenticate = (request: IncomingMessage): Person | null =>
     (request.headers.authorization === undefined
       ? signIn?.findSession(request)?.person
@@ -90,8 +96,8 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
       });
     },
     async identify({ env: { incoming, outgoing } }) {
-      // Register GET responses so that they end with the session. Other requests are left to finish, so that their callers learn
-      // the outcome.
+      // Add a GET response to its session's open responses, so that it is aborted when the session ends. Other requests are left
+      // to finish, so that their callers learn the outcome.
       const open = incoming.method === 'GET' && !outgoing.closed ? signIn?.findSession(incoming)?.responses : undefined;
       if (open?.has(outgoing) === false) open.add(outgoing.once('close', () => open.delete(outgoing)));
       return authenticate(incoming);
@@ -112,7 +118,10 @@ function requireRole(person: Person, role: Role): Person {
   throw new ApiError(403, 'forbidden', `this request needs the role ${role}`);
 }
 
-/** All accepted tokens with their persons. `own` are the server's own tokens, which have all roles. */
+/**
+ * Pairs every accepted token with the person that it authenticates. `own` are the server's own tokens, which have all roles and
+ * act under `ownName`. Throws if two names share a token.
+ */
 function tokenHolders(
   { tokens }: AccessSettings,
   own: readonly (string | null)[],
@@ -129,6 +138,7 @@ function tokenHolders(
   });
 }
 
+/** The name of the operating system's user, in the form that the ledger records. */
 function loginName(): string {
   try {
     return recordedName(userInfo().username);

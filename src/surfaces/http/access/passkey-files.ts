@@ -11,11 +11,12 @@ import { createStateDirectory } from '../../../platform/index.ts';
 export interface Passkey {
   readonly version: 1;
   readonly person: string;
-  /** The host name that it is bound to. */
+  /** The host name that the passkey is bound to (WebAuthn's relying party id). */
   readonly site: string;
   /** The credential id. It is in base64url, like `publicKey`. */
   readonly id: string;
   readonly publicKey: string;
+  /** The authenticator's signature counter at the last use. */
   readonly counter: number;
   readonly createdAt: number;
 }
@@ -29,6 +30,7 @@ export function readPasskeys(home: string, person: string, site: string): Passke
     .filter((passkey) => passkey.person === person && passkey.site === site);
 }
 
+/** Writes the passkey atomically to `passkeys/PERSON.HASH.json`, and returns the path. */
 export function writePasskey(home: string, passkey: Passkey): string {
   createStateDirectory(home);
   mkdirSync(join(home, 'passkeys'), { recursive: true, mode: 0o700 });

@@ -1,4 +1,7 @@
-/** WebAuthn for the approver role: registration with a one-time code, and a fresh assertion for each request. */
+/**
+ * Passkeys (WebAuthn) for the approver role. A person registers a passkey with a one-time code that the server's operator gives
+ * them. After that, they confirm each approving request by signing a fresh challenge, which WebAuthn calls an assertion.
+ */
 import { hash, randomBytes } from 'node:crypto';
 import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
 import type { Hono } from 'hono';
@@ -9,7 +12,9 @@ import { type Http, type HttpEnv, readBody, readJson } from '../request.ts';
 import { type Passkey, readPasskeys, writePasskey } from './passkey-files.ts';
 import { loadPeer } from './peer.ts';
 
+/** How long a challenge is valid. */
 const CHALLENGE_MS = 120_000;
+/** How long a registration code is valid. */
 const CODE_MS = 900_000;
 const CHALLENGES_PER_PERSON = 16;
 const REGISTRATION = 'registration';
@@ -25,8 +30,10 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
   const webauthn = await loadPeer(() => import('@simplewebauthn/server'), 'require-passkey', '@simplewebauthn/server@14');
   const site = publicUrl === null ? 'localhost' : new URL(publicUrl).hostname;
   const challenges = new Challenges();
+  // The pending registration codes, by the person's name.
   const codes = new Map<string, { readonly code: string; readonly until: number }>();
   const registeredPasskeys = ({ name }: Person): Passkey[] => readPasskeys(home, name, site);
+  // What the library must verify in a browser's response. `purpose` ties a challenge to one registration or one request.
   const expected = (person: Person, purpose: string, http: Http) => ({
     expectedChallenge: (challenge: string) => challenges.redeem(person, purpose, challenge),
     expectedOrigin: publicUrl ?? `http://localhost${/:\d+$/.exec(http.req.header('host') ?? '')?.[0] ?? ''}`,
@@ -91,6 +98,8 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
     });
   }
 
+  // The client sends its request twice. The first, without the `skein-passkey` header, gets a 403 that contains a challenge. The
+  // second has the signed challenge in that header.
   async function confirm(person: Person, http: Http): Promise<void> {
     const purpose = hash('sha256', JSON.stringify([http.req.method, http.env.incoming.url, await readBody(http)]));
     const passkeys = registeredPasskeys(person);
@@ -120,7 +129,8 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       return result.verified ? { ...passkey, counter: result.authenticationInfo.newCounter } : null;
     };
     const used = await verify().catch(() => null);
-    // The passkey may have been revoked meanwhile, and writing its counter would bring it back.
+    // Read the passkeys again, because this one may have been revoked during the verification. Saving its signature counter would
+    // then recreate its file.
     if (used === null || !registeredPasskeys(person).some(({ id }) => id === used.id)) throw invalidPasskeyError();
     if (used.counter > 0) writePasskey(home, used);
   }

@@ -9,7 +9,10 @@ import { loadPeer } from './peer.ts';
 
 const TIMEOUT_SECONDS = 10;
 
-/** `attempt` is a random value that identifies one sign-in, and that only the browser keeps. Both methods throw an `ApiError`. */
+/**
+ * The two steps of a sign-in. `attempt` is a random value that identifies one sign-in, and that only the browser stores. Both
+ * methods throw an `ApiError` on failure.
+ */
 export interface Provider {
   authorizationUrl(attempt: string): Promise<string>;
   /** Completes a sign-in. `query` is the query string of the request to the redirect URI. */
@@ -17,8 +20,8 @@ export interface Provider {
 }
 
 /**
- * Succeeds even while the provider is down, because tokens and the fleet do not depend on it. Discovery is then tried again at
- * each sign-in.
+ * Creates the client. This succeeds even while the provider is down, because bearer tokens and a running fleet do not depend on
+ * the provider. Discovery is then tried again at each sign-in.
  */
 export async function openProvider(settings: OidcSettings, redirectUri: string, warn: (line: string) => void): Promise<Provider> {
   const { issuer, clientId, clientSecret } = settings;
@@ -38,7 +41,8 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
         throw unavailable();
       }));
   await discover().catch(() => {});
-  // The state, nonce and PKCE verifier are derived instead of stored, so that unfinished sign-ins take no memory.
+  // The state, nonce and PKCE verifier are derived from `attempt` with a secret key instead of being stored, so that unfinished
+  // sign-ins take no memory.
   const key = randomBytes(32);
   const derive = (use: string, attempt: string): string =>
     createHmac('sha256', key).update(`${use} ${attempt}`).digest('base64url');
@@ -70,6 +74,7 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
       } catch (error) {
         warn(`a sign-in at ${issuer.href} failed: ${formatCause(error)}`);
         const { error: code, code: kind, status } = error as Failure;
+        // A network failure (`TypeError`), a timeout or a malformed response means that the provider is unavailable.
         if (error instanceof TypeError || kind === 'OAUTH_TIMEOUT' || kind === 'OAUTH_RESPONSE_IS_NOT_CONFORM')
           throw unavailable();
         const codeSuffix = /^\w{1,40}$/.test(code ?? '') ? ` (${code})` : '';
@@ -83,6 +88,7 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
   };
 }
 
+/** The fields of an `openid-client` error. `code` is the library's own code, and `error` is the OAuth error from the provider. */
 interface Failure {
   readonly message?: string;
   readonly code?: string;

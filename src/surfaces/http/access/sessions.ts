@@ -18,7 +18,10 @@ export class Sessions {
   /** The sessions by the hash of their id, oldest first. */
   readonly #sessions = new Map<string, Session>();
 
-  /** Begins a session and returns its id. If the limit for this person or for all is reached, the oldest session ends. */
+  /**
+   * Begins a session and returns its id. If this person has too many sessions, their oldest one ends. If the server has too many,
+   * the oldest of all ends.
+   */
   begin(person: Person, lifetimeMs: number): string {
     const own = [...this.#sessions].filter(([, session]) => session.person.name === person.name);
     if (own.length >= PER_PERSON_MAX) this.#end(own[0]![0]);

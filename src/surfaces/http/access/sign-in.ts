@@ -13,6 +13,7 @@ import { type Session, Sessions } from './sessions.ts';
 export const CALLBACK = '/auth/callback';
 // With the `__Host-` prefix, no other host of the same domain can set these cookies.
 const SESSION = '__Host-skein-session';
+/** The cookie with the random value that identifies a sign-in in progress. */
 const ATTEMPT = '__Host-skein-sign-in';
 const ATTEMPT_MS = 600_000;
 
@@ -24,8 +25,9 @@ export interface SignIn {
 export async function openSignIn(settings: OidcSettings, origin: string, log: (line: string) => void): Promise<SignIn> {
   const provider = await openProvider(settings, origin + CALLBACK, log);
   const sessions = new Sessions();
-  // CSRF protection: a browser also sends the cookie with requests from other ports and hosts of the site. So a request that
-  // changes something may use it only if it comes from the console's origin.
+  // Reads the session id from the cookie, or returns '' if the request may not use it. This protects against CSRF: a browser also
+  // sends the cookie with requests from other ports and hosts of the same site. So a request other than GET or HEAD may use the
+  // session only if it comes from the console's origin.
   const sessionId = (request: IncomingMessage): string =>
     request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin
       ? readCookie(request, SESSION)

@@ -12,10 +12,12 @@ export interface TransportOptions {
   readonly httpsKey?: string | null;
 }
 
-/** `publicUrl` is an origin. */
+/**
+ * The validated settings. `publicUrl` is an origin, and `behindProxy` is true if a proxy in front of the server terminates TLS.
+ */
 export type Transport = Required<Pick<GuardOptions, 'publicUrl' | 'tls' | 'behindProxy'>>;
 
-/** Throws `InvalidOptionError`. */
+/** Validates the options and loads the certificate. Throws `InvalidOptionError`. */
 export function readTransport(options: TransportOptions, warn: (line: string) => void): Transport {
   const { publicUrl = null, httpsCert = null, httpsKey = null } = options;
   const url = publicUrl === null ? null : secureUrl(publicUrl, '--public-url');
@@ -33,7 +35,8 @@ export function readTransport(options: TransportOptions, warn: (line: string) =>
   } catch (error) {
     throw new InvalidOptionError(`${httpsCert} and ${httpsKey} are not a PEM certificate and its key: ${errorMessage(error)}`);
   }
-  // These are only warnings, because a proxy that encrypts again may accept the certificate, and a fleet must still start.
+  // A wrong name or an expired certificate is only a warning. A proxy in front of the server may accept the certificate anyway,
+  // and a fleet must still be able to start.
   const name = url.hostname.replaceAll(/[[\]]/g, '');
   if ((isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) === undefined)
     warn(`the certificate ${httpsCert} is not valid for ${name}`);

@@ -32,12 +32,16 @@ export const Approval = Type.Object(
 );
 export type Approval = Static<typeof Approval>;
 
+/**
+ * An undecided approval request (`record`), the flow that holds it, and all the requests of that flow's deployment (`stored`).
+ */
 interface Waiting {
   readonly flow: FlowApprovals;
   readonly record: FlowApprovals['records'][number];
   readonly stored: StoredApprovals;
 }
 
+/** The cached list of undecided requests, which is refreshed at most once a second. The inbox shares it. */
 export const APPROVALS = new CachedSource<Approval>('the approvals', 1000, async (context, reading) => {
   const { items, unreadable } = await readWaiting(context, null);
   reading.unreadable.push(...unreadable);
@@ -47,6 +51,7 @@ export const APPROVALS = new CachedSource<Approval>('the approvals', 1000, async
 const params = Type.Object({ approval: Type.String({ description: 'The id, with or without `approval/`' }) });
 const hash = Type.Optional(Type.String({ description: 'Refuses the decision unless the message has this hash' }));
 const comment = Type.String({ maxLength: COMMENT_CHARS_MAX });
+/** The response to a decision. A running fleet applies the decision `now`, and a stopped one when it next starts. */
 const Decided = Type.Object(
   {
     id: Type.String(),
@@ -110,7 +115,7 @@ export const APPROVAL_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Reads all waiting requests. In a cluster, the complete message data is loaded only for the request with the id `shown`. */
+/** Reads all undecided requests. In a cluster, the complete message data is loaded only for the request whose id is `shown`. */
 async function readWaiting(context: ApiContext, shown: string | null): Promise<ReadResult<Waiting>> {
   const reading = new ReadResult<Waiting>();
   await reading.addAll(context, async (deployment) => {
@@ -121,6 +126,7 @@ async function readWaiting(context: ApiContext, shown: string | null): Promise<R
   return reading;
 }
 
+/** Finds an undecided request, or throws an error with the HTTP `status`. */
 async function findWaiting(context: ApiContext, idParam: string, status: 404 | 409): Promise<Waiting> {
   const id = idParam.startsWith('approval/') ? idParam : `approval/${idParam}`;
   const reading = await readWaiting(context, id);
@@ -129,6 +135,7 @@ async function findWaiting(context: ApiContext, idParam: string, status: 404 | 4
   throw reading.missing(status, 'not-waiting', `${id} is not waiting: it was already decided, or there is no such request`);
 }
 
+/** Converts a request for the response. The data of a large message is stored as a blob, and is included only `withAllData`. */
 function toApproval({ flow, record }: Waiting, withAllData: boolean): Approval {
   const stored = record.message.data;
   const { data, agents, requestedAt, ...request } = toApprovalRequest(
@@ -144,6 +151,7 @@ function toApproval({ flow, record }: Waiting, withAllData: boolean): Approval {
   };
 }
 
+/** Signs and delivers a decision, and clears the cached list. `key: null` selects the state directory's own signing key. */
 function decide(
   context: ApiContext,
   idParam: string,

@@ -1,6 +1,6 @@
 /**
  * The route for the task board: the tasks of all runs and of all fleets' coding agents in columns by state, with their tickets
- * and pull requests.
+ * and pull requests. A ticket is an issue in a tracker such as GitHub, for which `skein watch` starts a task.
  */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
@@ -24,7 +24,10 @@ const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
   'not-done': ['open', 'not-done', 'failed', 'unusable', 'cancelled', 'declined', 'stopped', 'interrupted'],
   done: ['landed', 'merged'],
 };
-/** In these states a ticket only repeats the result of its task, so the task's own state is more recent. */
+/**
+ * The ticket states that only copy an earlier result of the ticket's task. If a ticket is in one of them, the board shows the
+ * task's own state, which is more recent.
+ */
 const FROM_VERDICT: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
 
 const Card = Type.Object(
@@ -45,6 +48,10 @@ const Card = Type.Object(
   { title: 'BoardCard' },
 );
 
+/**
+ * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch milliseconds. Only the task of a run
+ * has `of`, with the run's summary (`row`) and, for a follow-up task, the id of the original task (`follows`).
+ */
 type Entry = Omit<Static<typeof Card>, 'since'> & {
   readonly at: number;
   readonly of?: { readonly row: RunDigest['row']; readonly follows: string | undefined };
@@ -103,6 +110,7 @@ export const BOARD_ROUTES: readonly Route[] = [
   }),
 ];
 
+/** Counts how many of the task states fall into each column. */
 export function countColumns(states: readonly string[]): Record<string, number> {
   const columns = Object.groupBy(states, columnForState);
   return Object.fromEntries(COLUMNS.map((column) => [column, columns[column]?.length ?? 0]));
@@ -122,6 +130,7 @@ function columnForState(state: string): Column {
   return COLUMNS.find((column) => STATES[column]?.includes(state)) ?? 'working';
 }
 
+/** The cards for the tasks of one run. */
 function runEntries({ row, tasks }: RunDigest): Entry[] {
   return tasks.map(({ id, follows, ...task }) => {
     const state = displayedState(row.phase, task.state);
@@ -130,6 +139,10 @@ function runEntries({ row, tasks }: RunDigest): Entry[] {
   });
 }
 
+/**
+ * The card for a task of a fleet. `work` is the task, or null if its ticket has not started. `ticket.card` is the status that
+ * `skein watch` last recorded for the ticket. The card shows whichever of the two is more recent.
+ */
 function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
   const card = ticket?.card;
   const isNewer =

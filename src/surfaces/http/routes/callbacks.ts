@@ -1,6 +1,6 @@
 /**
- * The webhook route that completes a handler's `ctx.callback`. The token in its URL is the only credential, so responses reveal
- * no more than the sender needs.
+ * The webhook route that answers a handler's `ctx.callback`, with which the handler waits for an outside system to call a URL.
+ * The token in that URL is the only credential, so responses reveal no more than the sender needs.
  */
 import type { IncomingMessage } from 'node:http';
 import { parseCallbackToken } from '../../../features/flow/callbacks.ts';
@@ -40,8 +40,8 @@ export const CALLBACK_ROUTES: readonly Route[] = [
 ];
 
 /**
- * Reads the body as JSON if it looks like JSON, because senders often leave out the media type. An empty body becomes `{}`,
- * because a handler would take null for a timeout.
+ * Reads the body as JSON if it looks like JSON, because senders often leave out the media type. An empty body becomes `{}` rather
+ * than null, because a handler would read null as a timeout of its wait.
  */
 async function readData(http: Http): Promise<unknown> {
   const text = await readBody(http, BODY_BYTES_MAX);
@@ -51,7 +51,10 @@ async function readData(http: Http): Promise<unknown> {
   return isJson ? parseJson(text) : text;
 }
 
-/** Hides the details of an error, because those of a fleet that is unknown or down name directories and hosts. */
+/**
+ * Hides the details of a fleet's error from the anonymous sender, because they can name directories and hosts. Returns false for
+ * an unknown fleet, and throws a generic 503 for most other errors. Errors that are safe to show are rethrown.
+ */
 function withoutDetails(error: unknown): false {
   if (!(error instanceof SkeinError) || ['unavailable', 'invalid-data', 'payload-too-large'].includes(error.code)) throw error;
   if (toProblemDetails(error, () => {}).status === 404) return false;

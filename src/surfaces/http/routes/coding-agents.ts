@@ -7,6 +7,7 @@ import { type Route, route } from '../route.ts';
 const Text = Type.String();
 const Count = Type.Integer();
 const Share = Type.Number({ minimum: 0, maximum: 1 });
+/** A count in which older events weigh less. */
 const Decayed = Type.Number({ description: 'Halves every 30 days' });
 const Money = Type.Union([Count, Type.Null()], { description: 'Millionths of a USD; null if unknown' });
 
@@ -19,21 +20,27 @@ const CodingAgent = Type.Object(
     reputation: Type.Object({
       score: Share,
       parts: Type.Object({ accuracy: Share, contribution: Share, efficiency: Share, trust: Share }),
+      // First attempts that landed, and were neither reverted nor repaired.
       successes: Decayed,
       failures: Decayed,
       capabilities: Type.Array(Type.Object({ name: Text, successes: Decayed, failures: Decayed })),
       tasks: Decayed,
+      // The sum of the agent's shares (Shapley values) in the credit for landed tasks.
       shares: Decayed,
       meanCost: Money,
       costPerLanded: Money,
       attempts: Count,
       landed: Count,
       reverted: Count,
+      // Landed changes that broke a later task, which had to repair them.
       repaired: Count,
+      // How often another agent landed a task that depends on one of this agent's changes.
       builtOn: Count,
+      // How often another agent landed a task that this agent had failed at.
       takenOver: Count,
     }),
     reverts: Type.Array(Type.Object({ run: Text, task: Text, commit: Text })),
+    // Attempts under this name with another command or model, which do not count.
     otherAttempts: Count,
     resetAt: Type.Union([Text, Type.Null()]),
   },

@@ -31,6 +31,7 @@ const Filter = Type.Object({
 });
 const PagedFilter = Type.Object({ ...PAGE, ...Filter.properties });
 
+/** Dead letters that have the same cause. `users` is the number of end users whom they affect. */
 const Group = Type.Object(
   {
     id: Text,
@@ -50,6 +51,7 @@ const Group = Type.Object(
   { title: 'DeadLetterGroup' },
 );
 
+/** What a retry would do to the dead letters with these `keys`. */
 const Effect = Type.Object({
   place,
   agent: Text,
@@ -58,6 +60,10 @@ const Effect = Type.Object({
   keys: Type.Array(Text),
 });
 
+/**
+ * The result of retrying or dropping many dead letters. In `done`, `handed-in` means that the message was delivered again, and
+ * `noted` means that its host is stopped and will deliver it when it next opens.
+ */
 const Settled = Type.Object(
   {
     settled: Type.Array(Type.Object({ ...LetterAddress.properties, done: Type.Enum(['handed-in', 'dropped', 'noted']) })),
@@ -122,6 +128,7 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
   settleRoute('drop', 'Delete exactly these dead letters, and report on each'),
 ];
 
+/** The route that retries or drops the listed dead letters, and then clears the cached list `DEAD_LETTERS`. */
 function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   return route({
     id: `${action}DeadLetters`,
@@ -140,6 +147,7 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   });
 }
 
+/** The dead letters of all hosts that match the query. `unreadable` describes the hosts that could not be read. */
 async function select(
   context: ApiContext,
   query: Static<typeof Filter>,

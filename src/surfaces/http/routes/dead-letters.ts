@@ -37,6 +37,7 @@ export const LetterSummary = Type.Object({
 });
 export type LetterSummary = Static<typeof LetterSummary>;
 
+/** What a retry would do with the steps that the handler had finished before it failed. */
 const Plan = Type.Object({
   keeps: Type.Array(Text, { description: 'The finished steps and calls that keep their results' }),
   repeats: Type.Union([Type.Array(Text), Type.Null()], {
@@ -44,6 +45,7 @@ const Plan = Type.Object({
   }),
   summary: Text,
 });
+/** The query that chooses where a retry starts. By default it continues at the failed step. */
 const Start = Type.Object({
   restart: Type.Optional(Type.Boolean({ description: 'Start again, and repeat all finished steps' })),
   from: Type.Optional(Type.String({ minLength: 1, maxLength: 200, description: 'Repeat this step and those after it' })),
@@ -59,6 +61,7 @@ const LetterDetail = Type.Object({
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
 
+/** The cached list of all dead letters, which is refreshed at most once a second. The inbox shares it. */
 export const DEAD_LETTERS = new CachedSource<LetterSummary>('the dead letters', 1000, async (context, reading) => {
   const { items, unreadable } = await readLetters(context, null);
   reading.unreadable.push(...unreadable);
@@ -114,6 +117,7 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
   settleRoute('drop', 'Delete a dead letter, and record that in the ledger'),
 ];
 
+/** The route that retries or drops one dead letter. In its response, `handed-in` means that the message was delivered again. */
 function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   return route({
     id: `${action}DeadLetter`,
@@ -140,18 +144,20 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   });
 }
 
-/** The step to retry from: an empty string for the top, or undefined for the failed step. */
+/** The name of the first step to repeat. An empty string repeats all steps, and undefined continues at the failed step. */
 function retryStart({ restart, from }: Static<typeof Start>): string | undefined {
   if (restart === true && from !== undefined) throw new ApiError(422, 'invalid-request', 'pass either restart or from');
   return restart === true ? '' : from;
 }
 
+/** Plans a retry from the step `from`, and turns a refusal of that plan into a 422. */
 function planRetryOrReject(found: FoundLetter, from: string | undefined): ReturnType<typeof planRetry> {
   return planRetry(found, from).catch((error: unknown) => {
     throw error instanceof ProblemError ? new ApiError(422, 'invalid-request', error.message) : error;
   });
 }
 
+/** Parses the envelope that a dead letter stores as text. Returns an empty object if there is none. */
 function parseMessage({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
   return parseJsonOrNull(bytes ?? '') ?? {};
 }
@@ -178,9 +184,11 @@ async function findLetter(context: ApiContext, host: string, key: string): Promi
   throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
 }
 
+/** Reads the dead letters of the host `only`, or of all hosts if it is null. A `LetterStore` has those of one host. */
 export async function readStores(context: ApiContext, only: string | null): Promise<ReadResult<LetterStore>> {
   const reading = new ReadResult<LetterStore>();
   await reading.addAll(context, async (deployment) => {
+    // `isWord: false` means that `host` is an exact name, not user input that must be resolved.
     const { hosts, unreadable } = await deployment.deadLetters({ host: only, isWord: false });
     reading.unreadable.push(...unreadable);
     return hosts;

@@ -24,12 +24,14 @@ export const EVENT_ROUTES: readonly Route[] = [
       const [ids, details]: [string[], string[]] = [[], []];
       for (const [i, { id, source, type, data, traceparent, tracestate }] of events.entries()) {
         const trace = typeof traceparent === 'string' ? { traceparent, tracestate: tracestate ?? undefined } : headers;
+        // CloudEvents are unique by source and id, so the two form the idempotency key.
         const key = `cloudevent/${JSON.stringify([source, id])}`;
         try {
-          // Send them one at a time, which keeps their order.
+          // Send the events one at a time, which keeps their order.
           ids.push((await sendMessage(fleet, { contract: type, data, key, person: person.name, ...trace }, signal)).id);
         } catch (error) {
           const { status, detail } = toProblemDetails(error, () => {});
+          // In a batch, a refused event does not stop the others. All refusals are reported together at the end.
           if (status >= 500 || mediaType(http.req.header('content-type')) !== BATCH) throw error;
           details.push(`/${i} ${detail}`);
         }

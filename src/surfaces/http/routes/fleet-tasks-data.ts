@@ -1,6 +1,7 @@
 /**
- * Combines the tasks of fleets' coding agents with the runs of the repository. A fleet's task is carried out by a run, which may
- * be in this repository too, and is then listed only once.
+ * Combines the tasks of fleets' coding agents with the runs of the repository. A fleet carries out each coding task in a run. If
+ * that run is in this repository, the same work appears in both sources, and this file lists it only once. The two are matched by
+ * `runId`, which identifies a run across machines.
  */
 import type { Static } from 'typebox';
 import { storeVersion } from '../../../features/run/history/reputation/archive.ts';
@@ -11,6 +12,7 @@ import { CachedSource } from './inbox-sources.ts';
 import { allDigests, type RunDigest, runReader } from './runs-data.ts';
 import type { FleetTaskName } from './runs-schemas.ts';
 
+/** The cached list of the coding tasks of all fleets, embedded or in the cluster. In each, `work` is the task's summary. */
 export const FLEET_TASKS = new CachedSource<FleetTask>('the tasks of coding agents', 1000, async (context, reading) => {
   const { deployments, home } = context;
   const embedded = listHosts(home).hosts.flatMap(({ realm, label }) => (realm === 'flow' ? label.slice(FLOW_HOST.length) : []));
@@ -27,14 +29,17 @@ export function fleetTaskReader(context: ApiContext, fleet: string): Promise<Fle
 }
 
 export interface AllTasks {
+  /** The summaries of the runs that no task in `ofFleets` stands for. */
   readonly runs: readonly RunDigest[];
+  /** The tasks of the fleets' coding agents. */
   readonly ofFleets: readonly FleetTask[];
+  /** A sentence for each run or fleet that could not be read. */
   readonly unreadable: readonly string[];
 }
 
 /**
- * Reads all runs and fleet tasks. A fleet's task replaces its run, unless that run has continued since the fleet recorded its
- * result, as with `skein reply`.
+ * Reads all runs and fleet tasks. Normally a fleet's task is listed in place of its run. But if the run has continued since the
+ * fleet recorded its result, for example after `skein reply`, the run is listed instead.
  */
 export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   const [runs, { items, unreadable }, reader] = await Promise.all([
@@ -43,6 +48,7 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
     runReader(context),
   ]);
   const localRuns = new Map(runs.map(({ runId, row }) => [runId, row.run]));
+  // Keep a fleet's task if its run is not here, if it has no result yet, or if the run's store is unchanged since that result.
   const ofFleets = items.filter(({ work }) => {
     const run = localRuns.get(work?.runId ?? '');
     return run === undefined || work!.version === null || work!.version === storeVersion(reader!.places.store(run));

@@ -55,7 +55,10 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     response: FleetTask,
     live: 1000,
     async handle({ context, params }) {
+      // `work` is the task's summary, and `stored` is the full state that the coding agent keeps for it.
       const { work, ticket, stored } = await findFleetTask(context, params);
+      // `call` is the latest request to the agent, with the task's text and branch in `terms`. `earlier` and `recent` are the
+      // conversation before and during the current run. `counted` is the usage that the fleet has charged, by run.
       const { call, change, verdict, earlier, recent, counted } = stored;
       const run = (await allDigests(context)).find(({ runId, tasks }) => runId === work.runId && tasks.length > 0);
       return {
@@ -148,6 +151,10 @@ async function findFleetTask(context: ApiContext, { fleet, agent, task }: Static
   return (await fleetTaskReader(context, fleet)).find(fleet, stored, agent, task);
 }
 
+/**
+ * The files of the task's latest change, and its reasons for review. Throws 404 if the path names another commit, or if the fleet
+ * has not stored the files.
+ */
 async function findChange(context: ApiContext, params: Static<typeof ChangeParams>) {
   const { change } = (await findFleetTask(context, params)).stored;
   const short = params.change.slice(0, 12);

@@ -1,5 +1,7 @@
 /**
- * The routes that read the timeline of a message of a fleet or flow, and its values and model calls, from the committed records.
+ * The routes that read the timeline of a fleet's or flow's message from the committed records. A timeline lists the events
+ * (attempts, steps, waits and calls) that one input has caused. Two further routes load the value of an event and the
+ * conversation of a model call. `encrypted` lists the fields whose values must be hidden.
  */
 import { Type } from '../../../core/protocol/index.ts';
 import { loadValue, previewValue } from '../../../features/fleet/inspect/values.ts';
@@ -31,6 +33,8 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
       const { history: whole, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
       const { events, open: _, ...history } = whole;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
+      // Prepares an event for the response, with previews of its values. A model call gets the model's name in place of its
+      // input.
       const shown = ({ value, input, model, ...event }: (typeof events)[number]) => ({
         ...event,
         ...(model === undefined ? input && { input: previewValue(input, encrypted) } : { model: model.name }),

@@ -1,4 +1,7 @@
-/** The response schemas of the routes for fleets, their messages and shards. Times are milliseconds since the epoch. */
+/**
+ * The response schemas of the routes for fleets, their messages and shards. Times are milliseconds since the epoch. The schema
+ * `Count` stands for any number, including times and durations.
+ */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { Page } from '../pagination.ts';
@@ -9,6 +12,7 @@ const [Texts, MaybeText, MaybeCount] = [Type.Array(Text), orNull(Text), orNull(C
 const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
 const Spend = Type.Object({ tokens: Count, usd: Count }, { title: 'FleetSpend' });
 const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count) }, { title: 'TimelineCost' });
+/** The results of one version during a canary release: first attempts, failed ones, and those over the latency target. */
 const Tally = Type.Object({ attempts: Count, failed: Count, late: Count }, { title: 'CanaryTally' });
 
 const Budget = orNull(
@@ -25,6 +29,7 @@ const Budget = orNull(
   ),
 );
 
+/** The number of messages in each state. `approval` counts those that wait for a person's approval. */
 const counts = {
   queued: Count,
   running: Count,
@@ -47,6 +52,7 @@ export const FleetRow = Type.Object(
 
 export const FleetList = Type.Object({ ...Page(FleetRow).properties, notes: Notes }, { title: 'FleetList' });
 
+/** One fleet with its agents and, in a cluster, its nodes and partitions. `sloMs` is an agent's p95 latency target. */
 export const FleetDetail = Type.Object(
   {
     ...FleetRow.properties,
@@ -89,6 +95,7 @@ export const FleetDetail = Type.Object(
   { title: 'FleetDetail' },
 );
 
+/** The throughput, spending and latency in one interval of a time series. */
 const SeriesPoint = Type.Object(
   {
     at: Type.Number({ description: 'The start of the interval' }),
@@ -109,6 +116,7 @@ export const FleetSeries = Type.Object(
 
 export const MessageState = Type.Enum(['queued', 'running', 'waiting', 'approval', 'completed', 'failed', 'cancelled']);
 
+/** An input or output in a timeline. A `large` value is left out, and can be loaded with a separate request. */
 export const Value = Type.Union(
   [
     Type.Object({
@@ -132,6 +140,10 @@ export const Thrown = Type.Object(
   { title: 'ThrownError' },
 );
 
+/**
+ * One event of a message's timeline. `message` is the id of the message that it belongs to. `ledger` and `entry` locate the
+ * ledger entry that records it.
+ */
 const Event = Type.Object(
   {
     id: Text,
@@ -160,6 +172,7 @@ const Event = Type.Object(
   { title: 'TimelineEvent' },
 );
 
+/** Why an unfinished message is not running at present. */
 const Wait = Type.Object(
   {
     agent: Text,
@@ -198,6 +211,7 @@ const ModelPart = Type.Union(
   { title: 'ModelPart' },
 );
 
+/** One call of a language model, as the messages that the model received and its answer. */
 export const Conversation = Type.Object(
   {
     model: Text,
@@ -215,6 +229,7 @@ export const Conversation = Type.Object(
   { title: 'ModelConversation' },
 );
 
+/** Everything that one input has caused, with its events in pages. `correlation` is the id of that input. */
 export const MessageTimeline = Type.Object(
   {
     correlation: Text,

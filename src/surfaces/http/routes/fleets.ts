@@ -36,6 +36,7 @@ export const FLEET_ROUTES: readonly Route[] = [
         query,
         (name) => [name],
       );
+      // The list row of one fleet, which is its description without the details. Empty if the fleet does not exist.
       const readRows = async (name: string) => {
         const found = await (await context.deployments.forFleet(name)).fleet(name);
         if (found === null) return [];
@@ -104,6 +105,10 @@ export const FLEET_ROUTES: readonly Route[] = [
   }),
 ];
 
+/**
+ * Builds the API's description of a fleet. `outline` is its stored structure (agents and contracts), `status` has its counters,
+ * and `source.unread` says which parts could not be read.
+ */
 async function describeFleet(fleet: StoredFleet) {
   const [{ source, outline }, { kind, state, status, cluster }] = [fleet, await fleet.overview()];
   const agents = status.agents.map((agent) => {
@@ -146,6 +151,7 @@ async function describeFleet(fleet: StoredFleet) {
   };
 }
 
+/** Sums the agents' message counters, and maps their stored names to those of the API. */
 function sumCounts(agents: readonly AgentStatus[]): Counts {
   const sum = (field: 'waiting' | 'running' | 'suspended' | 'awaitingApproval' | 'done' | 'given_up'): number =>
     agents.reduce((total, agent) => total + agent[field], 0);
@@ -159,6 +165,10 @@ function sumCounts(agents: readonly AgentStatus[]): Counts {
   };
 }
 
+/**
+ * Maps a stored canary release to the API's names. `now` counts the results of the stable version, and `next` those of the
+ * canary.
+ */
 function describeCanary({
   edition,
   state,

@@ -1,11 +1,14 @@
 /**
- * The server signs approvals and resumes only with the key of its state directory, so an HTTP role never replaces the key of a
- * named operator. This file reports the operations for which that key is not enough.
+ * Reports operations that the server cannot sign. Approvals and resumes must be signed, and the server has only the key of its
+ * state directory. If an operation needs the personal key of a named operator, no HTTP role can stand in for that key.
  */
 import { ProblemError } from '../../../platform/index.ts';
 import { ApiError } from '../errors.ts';
 
-/** Awaits an operation that signs, and turns its demand for another key into a 403 that points to the command line. */
+/**
+ * Awaits an operation that signs. If it fails for lack of an operator's key, this throws a 403 that points to the command line.
+ * That failure is recognized by its suggested command, which ends in `--key FILE`.
+ */
 export function explainMissingKey<T>(operation: Promise<T>): Promise<T> {
   return operation.catch((error: unknown) => {
     if (!(error instanceof ProblemError && error.problem.next.endsWith('--key FILE'))) throw error;

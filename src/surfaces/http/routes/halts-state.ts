@@ -34,9 +34,13 @@ export const HALTS = new CachedSource<Halt>('the halts', 1000, async ({ deployme
     reading.items.push(toHalt(halt, deployment.kind === 'postgres'));
 });
 
+/** Converts a halt for the API. `confirmed` lists the roles that have confirmed its resume so far. */
 function toHalt(row: HaltRow, cluster: boolean): Halt {
   const { id, scope, level, by, reason, at, confirmed, there } = row;
+  // A halt can be resumed here if it is a recorded order (`halt/N`), its level is not permanent, and it was not copied from
+  // another machine. `there` is the id of such a copy on that machine.
   const resumable = haltEpoch(id) !== null && HALT_MODES[level].liftedBy !== null && there === undefined;
+  // `no-lease` is not an order: it is listed while a host lacks a valid lease, and has no start time.
   const since = at === 0 || id === 'no-lease' ? null : iso(at);
   return { id, cluster, scope, level, by, reason, at: since, confirmed: [...confirmed], resumable, next: liftCommand(row) };
 }

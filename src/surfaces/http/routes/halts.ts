@@ -32,6 +32,7 @@ const Scope = Type.Optional(
 );
 const Reason = Type.Optional(Type.String({ maxLength: 500 }));
 
+/** What a halt of a scope would reach, and what it would take to resume it. */
 const HaltPlan = Type.Object(
   {
     cluster: Type.Boolean({ description: 'Whether the order goes to every node of the cluster' }),
@@ -101,11 +102,13 @@ export const HALT_ROUTES: readonly Route[] = [
     async handle({ context, person, body }) {
       const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
       const request = { scope: checkedScope(body.scope), level: body.level ?? 'HALTED', reason, key: null };
-      // The halt uses connections of its own, so that it never waits for those of other requests.
+      // `withDeployment` opens new connections, so that the halt never waits behind other requests. `HALTS.change` clears the
+      // cached list of halts afterwards.
       const report = await HALTS.change(context, () =>
         withDeployment(context.deployments.location, haltTarget(request.scope), (one) => orderHalt(one, request, person.name)),
       );
       const { id, scope, level, by, everybody } = report;
+      // One answer for each host or supervisor: what it has `stopped`, and what is `left` running.
       const answers = report.answers.map(({ who, host, acknowledged, stopped, left, detail }) => {
         const state = acknowledged ? ('acknowledged' as const) : ('silent' as const);
         return { name: host ?? participantName(who), state, stopped, left: acknowledged ? left : [], detail };
@@ -160,6 +163,10 @@ function checkedScope(scope = 'global'): string {
   );
 }
 
+/**
+ * Sentences about what the halt did not achieve. `unknown` is set if nothing running matches the scope. `unreached` and
+ * `elsewhere` name places that the halt does not cover, such as other working trees.
+ */
 function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: OrderedHalt): string[] {
   return [
     ...(id === 'halt/pending' ? [`everything is halted, but the order could not be recorded: ${reason}`] : []),
@@ -173,6 +180,10 @@ function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], els
   ];
 }
 
+/**
+ * Confirms the resume of a halt, signed with the state directory's key. The cluster and the state directory number their halts
+ * separately, so `cluster` must choose between them if both have this id.
+ */
 async function resume(
   context: ApiContext,
   id: string,
@@ -183,6 +194,7 @@ async function resume(
   const [halt, other] = (await activeHalts(context.deployments, reading.fail)).filter(
     (one) => one.halt.id === id && (cluster === undefined || cluster === (one.deployment.kind === 'postgres')),
   );
+  // Without `cluster`, an unreadable source might have a halt with the same id. `missing` then answers 503.
   if (halt === undefined || (cluster === undefined && reading.unreadable.length > 0))
     throw reading.missing(404, 'not-found', `${id} is not an active halt`);
   if (other !== undefined)

@@ -1,6 +1,7 @@
 /**
- * The alerts of the inbox: firing alert rules with their runbook sections, and the hosts, nodes and partitions that are
- * unhealthy.
+ * The alerts for the console's inbox, which lists everything that needs a person. They have two sources: alert rules that are
+ * firing, each with its section of the runbook, and the `attention` items of a health check, such as an unhealthy host or node.
+ * The severity `page` is urgent, and `ticket` can wait.
  */
 import { readFile } from 'node:fs/promises';
 import type { Static } from 'typebox';
@@ -22,7 +23,9 @@ export const Alert = Type.Object(
 );
 export type Alert = Static<typeof Alert>;
 
-/** The rules are evaluated every ten seconds, so reading them more often than every five gains little. */
+/**
+ * The cached list of alerts. The rules are evaluated every ten seconds, so refreshing it more often than every five gains little.
+ */
 export const ALERTS = new CachedSource<Alert>('the alerts', 5000, (context, reading) =>
   reading.addAll(context, async (deployment) => {
     const { attention, alerts, unreadable } = await deployment.health();

@@ -1,6 +1,6 @@
 /**
- * The routes that list and resolve the open conflicts of the agent memories in a state directory. A conflict consists of entries
- * (its sides) that contradict each other.
+ * The routes that list and resolve the open conflicts of the agent memories in a state directory. Here a *memory* is a whole
+ * store. A conflict consists of entries (its *sides*) that contradict each other.
  */
 import type { Static } from 'typebox';
 import { memory } from '../../../core/contracts/index.ts';
@@ -43,11 +43,12 @@ export const Conflict = Type.Object(
 );
 export type Conflict = Static<typeof Conflict>;
 
+/** The cached list of open conflicts, which is refreshed at most once a second. */
 export const CONFLICTS = new CachedSource<Conflict>('the memory conflicts', 1000, async (context, reading) => {
   const memories = listMemories(context.home);
   for (const stored of memories) await reading.add(`the conflicts of ${stored.ledger}`, () => readConflicts(context, stored));
-  // A cluster's conflicts are computed by the replicas, which are in the state directories of its nodes. Report those that cannot
-  // be read here.
+  // A cluster's conflicts are known only to the memory's replicas, which are in the state directories of its nodes. If a fleet
+  // has memory entries in the database but no replica here, report its conflicts as unreadable.
   await reading.addAll(context, async (deployment) => {
     if (deployment.kind === 'directory') return [];
     const { database, fleet } = await deployment.link();
@@ -105,8 +106,8 @@ export const CONFLICT_ROUTES: readonly Route[] = [
 ];
 
 /**
- * The open conflicts of one memory. They are cached, so the memory is queried, and opened if necessary, only when its stored
- * conflicts have changed.
+ * The open conflicts of one memory. Opening a memory is costly, so the result is cached, and computed again only when the raw
+ * conflict records in the memory's store have changed.
  */
 async function readConflicts(context: ApiContext, stored: StoredMemory): Promise<readonly Conflict[]> {
   const { records } = readStore(stored.store, [[memory.MEMORY_ROOM, 'conflict']]);
@@ -121,6 +122,7 @@ async function readConflicts(context: ApiContext, stored: StoredMemory): Promise
   return Object.assign(known, { version, conflicts }).conflicts;
 }
 
+/** Runs `use` with access to the memory, which is opened if necessary. */
 async function withStoredMemory<T>(
   { home }: ApiContext,
   stored: StoredMemory,

@@ -1,6 +1,6 @@
 /**
- * Cached reading of the sources of the inbox, such as approvals, halts and dead letters. A source that fails is reported instead
- * of looking empty, and a slow source is read less often.
+ * Caches the lists from which the console's inbox is built, such as approvals, halts and dead letters. Each list is a *source*. A
+ * source that fails is reported instead of looking empty, and a slow source is read less often.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -18,6 +18,7 @@ const PAUSE_PER_READ = 20;
 const PAUSE_MS_MAX = 10_000;
 /** How long a caller waits for a refresh. A slower read continues in the background, and the caller gets the previous result. */
 const WAIT_MS = 500;
+/** A read that takes longer than this is reported as unreadable. It is also how long a caller waits for the very first read. */
 const DEADLINE_MS = 10_000;
 
 export const Texts = Type.Array(Type.String());
@@ -37,7 +38,10 @@ export class ReadResult<T> {
     }
   }
 
-  /** Reads the state directory and each fleet of its cluster. */
+  /**
+   * Calls `read` for the state directory and for each fleet of its cluster, and adds the items. Failures are reported as
+   * unreadable.
+   */
   addAll({ deployments }: ApiContext, read: (deployment: Deployment) => Promise<readonly T[]>): Promise<void> {
     const visit = async (deployment: Deployment): Promise<void> => {
       for (const item of await read(deployment)) this.items.push(item);
@@ -58,6 +62,7 @@ export class ReadResult<T> {
   }
 }
 
+/** A read in progress. `reading` collects its items as they arrive. */
 interface Attempt<T> {
   readonly reading: ReadResult<T>;
   readonly startedAt: number;
@@ -65,11 +70,14 @@ interface Attempt<T> {
 }
 
 interface Cache<T> {
+  /** The result of the last completed read. */
   last: ReadResult<T> | null;
+  /** When that result must be refreshed, on the clock of `performance.now()`. */
   dueAt: number;
   attempt: Attempt<T> | null;
 }
 
+/** A list that is cached per server. `fill` reads it, at most once every `everyMs`, and `name` describes it in errors. */
 export class CachedSource<T> {
   readonly #name: string;
   readonly #everyMs: number;
@@ -80,7 +88,10 @@ export class CachedSource<T> {
     [this.#name, this.#everyMs, this.#fill] = [name, everyMs, fill];
   }
 
-  /** A recent result, which all requests share. */
+  /**
+   * Returns the cached result, and refreshes it first if it is due. If the refresh is slow, this returns the previous result, or
+   * the partial first one. After `DEADLINE_MS` it adds a note that the source could not be read.
+   */
   async read(context: ApiContext): Promise<Pick<ReadResult<T>, 'items' | 'unreadable'>> {
     const cache = this.#caches.get(context) ?? { last: null, dueAt: 0, attempt: null };
     this.#caches.set(context, cache);

@@ -15,7 +15,10 @@ import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { CachedSource } from './inbox-sources.ts';
 import { HeldChange, Question } from './runs-schemas.ts';
 
-/** In order of urgency, except that an alert of the severity `ticket` comes last. */
+/**
+ * The kinds of item, in order of urgency. An `unreadable` item reports a source that could not be read, a `question` comes from a
+ * coding agent, a `change` awaits review, and a `conflict` is in a memory. Alerts of the low severity `ticket` are sorted last.
+ */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
 
 function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
@@ -38,11 +41,13 @@ const InboxItem = Type.Union(
 );
 type InboxItem = Static<typeof InboxItem>;
 
+/** The cached questions and held changes of all coding tasks, both those of runs and those of fleets (`ofFleets`). */
 const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
   const { runs, ofFleets, unreadable } = await readAllTasks(context);
   reading.unreadable.push(...unreadable);
   const [questions, changes] = [runs.flatMap((run) => run.questions), runs.flatMap((run) => run.held)];
   for (const { fleet, agent, work, ticket } of ofFleets) {
+    // Skip a ticket that has no task (`work`) yet, and a task whose ticket is closed or merged.
     if (work === null || ticket?.isOpen === false) continue;
     const about = { fleet, agent, run: work.run, task: work.task, title: work.title, since: iso(work.at) };
     if (work.state === 'needs-input') questions.push({ ...about, question: work.message });

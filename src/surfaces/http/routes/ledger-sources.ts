@@ -1,6 +1,6 @@
 /**
- * The paging that the routes which search ledgers share. A request scans a bounded number of entries, and its cursor has the
- * position in each ledger.
+ * The paging that is shared by the routes that search ledgers. A request scans a limited number of entries, and its cursor
+ * records how far the scan has come in each ledger.
  */
 import type { TSchema } from 'typebox';
 import { type LedgerSource, type ReadEntry, searchLedgers } from '../../../operations/ledger/index.ts';
@@ -15,6 +15,7 @@ export function ScannedPage<T extends TSchema>(item: T) {
   return Type.Object({ ...Page(item).properties, scanned });
 }
 
+/** Scans the ledgers for one page of results. `select` converts an entry to a result, or returns null to skip it. */
 export async function scanPage<T>(
   sources: readonly LedgerSource[],
   { cursor, limit = PAGE_SIZE }: { readonly cursor?: string; readonly limit?: number },

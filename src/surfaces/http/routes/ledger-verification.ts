@@ -7,6 +7,9 @@ import { type Route, route } from '../route.ts';
 import { Text } from './ledger-sources.ts';
 
 const texts = (description: string) => Type.Array(Type.String(), { description });
+/**
+ * For each ledger, `sound` says that it verified, and `witnessed` is the number of entries that the witness has countersigned.
+ */
 const Verification = Type.Object(
   {
     result: Type.Enum(['verified', 'failed', 'incomplete']),

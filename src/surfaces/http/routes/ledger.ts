@@ -1,4 +1,7 @@
-/** The routes that list the ledgers, search one, and read an entry with its inclusion proof. */
+/**
+ * The routes that list the ledgers, search one, and read an entry with its inclusion proof (the Merkle path that shows that the
+ * entry is part of the ledger).
+ */
 import { listLedgers } from '../../../operations/index.ts';
 import { parseEntryBody, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -119,6 +122,10 @@ function readLedgerSize(source: LedgerSource): { entries: number | null; problem
   }
 }
 
+/**
+ * Describes an entry in one line. `entry.text` is the stored body, which is null if erased, and starts with `sealed.` if
+ * encrypted.
+ */
 function summarizeEntry(entry: ReadEntry): string {
   const body = parseEntryBody(entry);
   if (body !== null || entry.text === null) return formatEntry(entry.kind, body);

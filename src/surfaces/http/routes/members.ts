@@ -1,4 +1,8 @@
-/** The routes for the members of a fleet's mesh: their health and quarantine, coordinated actions and scatter-gather. */
+/**
+ * The routes for the members of a fleet's mesh, which are its agents and the outside processes that have joined it. They report
+ * health, put members in quarantine and end it, and start two kinds of request. In an *action*, members commit at a common target
+ * time. A *gather* asks members the same question until enough of them (a quorum) have answered.
+ */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ContractName, IDEMPOTENCY, FleetParams, idempotencyKeyHeader, resolveContractType } from '../fleet-requests.ts';
@@ -9,6 +13,7 @@ const closed = { additionalProperties: false };
 const Names = Type.Array(Type.String());
 const Node = Type.Union([Type.String(), Type.Null()]);
 const Labels = Type.Unsafe<Record<string, string>>({ type: 'object', additionalProperties: { type: 'string' } });
+/** The fields that actions and gathers share. `members` and `labels` select who takes part. */
 const REQUEST = {
   data: Type.Unknown(),
   members: Type.Optional(Names),
@@ -16,12 +21,14 @@ const REQUEST = {
   priority: Type.Optional(Type.Enum([0, 1, 2, 3])),
   timeoutMs: Type.Optional(Type.Integer({ minimum: 1, maximum: 300_000 })),
 };
+/** A quorum as a fraction of the invited members. */
 const Share = Type.Number({ exclusiveMinimum: 0, maximum: 1 });
 const [Count, Measure, Ms] = [Type.Integer(), Type.Union([Type.Number(), Type.Null()]), Type.Optional(Type.Number())];
 const CircuitState = Type.Enum(['closed', 'open', 'half-open']);
 const Changed = Type.Object({ members: Names }, { description: 'The members whose state has changed' });
 const Targets = Type.Array(Type.String(), { minItems: 1, description: 'Names of members, agents, clusters or sectors' });
 const REPLY = { member: Type.String(), node: Node, latencyMs: Type.Number() };
+/** One member's answer to a gather. It is `hedged` if it came from a second call, made because the first was slow. */
 const Answer = Type.Object(
   { ...REPLY, ok: Type.Literal(true), value: Type.Unknown(), hedged: Type.Boolean() },
   { title: 'GatherAnswer' },
@@ -164,6 +171,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
         prepared: Count,
         committed: Count,
         insideWindow: Count,
+        // The members among `insideWindow` whose clock error is too large to prove that they were in time.
         uncertain: Count,
         aborted: Count,
         missed: Count,
@@ -180,14 +188,15 @@ export const MEMBER_ROUTES: readonly Route[] = [
           conflict: Type.Optional(Type.String()),
           lateMs: Ms,
           prepareMs: Ms,
+          // The largest possible error of `lateMs`.
           clockBoundMs: Ms,
         }),
       ),
     }),
     async handle({ context, params, headers, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);
-      // A full type name is not looked up, because external processes that have joined may act on types that the fleet's own
-      // agents do not have.
+      // Resolve only a short name. A full type, which contains dots, is not checked against the fleet's contracts, because a
+      // joined process may handle types that the fleet's own agents do not have.
       const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'actions', contract);
       const key = idempotencyKeyHeader(headers);
       return createMeshClient(fleet).actByType(type, data, {
@@ -221,6 +230,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       hedges: Count,
       durationMs: Type.Number(),
       answers: Type.Array(Answer),
+      // The answers that form the quorum. Empty if it was not reached.
       agreed: Type.Array(Answer),
       failures: Type.Array(Type.Object({ ...REPLY, ok: Type.Literal(false), error: Type.String() })),
       unanswered: Names,

@@ -1,6 +1,7 @@
 /**
- * The routes that list and search the agent memories of the state directory. An operator sees what `skein memory recall` sees,
- * and anyone else only the scope `universal`.
+ * The routes that list and search the agent memories of the state directory. Here a *memory* is a whole store, and a *hit* is an
+ * entry that a search found. A caller with the operator role sees what `skein memory recall` sees. Anyone else sees only the
+ * scope `universal`, because all other scopes count as private.
  */
 import { MemoryRefused, memoryTargets, searchedScopes, withMemory } from '../../../features/memory/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -10,6 +11,10 @@ import { type Route, route } from '../route.ts';
 
 const Text = Type.Union([Type.String(), Type.Null()]);
 const Texts = Type.Array(Type.String());
+/**
+ * An entry with its provenance. `from` is set if the author took the statement over from another agent. `origin` says where the
+ * entry was copied from, and `importedAuthor` is the author that an import file named.
+ */
 const Hit = Type.Object(
   {
     id: Type.String(),
@@ -71,6 +76,7 @@ export const MEMORY_ROUTES: readonly Route[] = [
       const target = memoryTargets(context.home).find(({ options }) => options.host === memory);
       if (target === undefined) throw notFound(`there is no memory ${memory === undefined ? 'without a name' : `"${memory}"`}`);
       return withMemory(target, async (opened) => {
+        // `searchedScopes` drops the internal control scopes of federations, and keeps at most 64 scopes.
         const stored = (await opened.scopes()).filter((each) => searchedScopes([each]).length > 0);
         const mayRead = (name: string): boolean => person.roles.includes('operator') || name.startsWith('universal');
         const all = stored.filter(mayRead);
@@ -82,10 +88,12 @@ export const MEMORY_ROUTES: readonly Route[] = [
             : [];
         const scopes = searchedScopes(scope === undefined ? all : [scope]);
         if (scopes.length === 0) return { items: [], gaps: withheld, scopes };
+        // `records[i]` is the full record of `found[i]`, and `gaps` says what the search could not cover. With `hops: 1`, the
+        // search also follows one link from each match.
         const { found, gaps, records } = await opened.recallRecords({ text: q, limit, hops: 1, scopes });
         const items = found.flatMap((hit, i) => {
           const record = records[i];
-          // Erased meanwhile, or a private entry that was reached through a link.
+          // Skip an entry that was erased during the search, and a private entry that was reached through a link.
           if (record == null || !mayRead(hit.scope)) return [];
           const { tags, changed: changedAt, values: versions, sources, origin, imported } = record;
           return { ...hit, tags, changedAt, versions, sources, origin, importedAuthor: imported?.author ?? null };

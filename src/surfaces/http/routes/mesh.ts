@@ -11,11 +11,15 @@ import { type Route, route } from '../route.ts';
 const [Text, Count, Flag] = [Type.String(), Type.Number(), Type.Optional(Type.Boolean())];
 const [Texts, Counts] = [Type.Array(Text), Type.Array(Count)];
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
+/** An object schema that allows further fields. The schemas below list only those that the console uses. */
 const openObject = <T extends TProperties>(fields: T) => Type.Object(fields, { additionalProperties: true });
 
 /**
- * The last operation, in which the agents act at a `target` time. `verb` is its command. `told` counts the agents that were sent
- * the operation, and `offUs` is the delay of their commits in microseconds.
+ * The mesh's last operation.
+ * - `verb` is the command that started it, and `target` is its target time. `timed` is false if it had no target time.
+ * - `inWindow` counts the `invited` agents that committed within `windowMs` of the target time.
+ * - `offUs` has the quantiles of the commits' delay after the target time, in microseconds.
+ * - `classes` groups the agents by latency class. `told` counts the instructions sent, and `tookMs` is the time to get ready.
  */
 const Operation = openObject({
   verb: Text,
@@ -39,6 +43,13 @@ const Operation = openObject({
   ),
 });
 
+/**
+ * The state of the mesh at the time `at`.
+ * - `openClusters` counts the clusters whose circuit breaker is open, and `underWay` lists the operations in progress.
+ * - An incident is a failure at the place `where`, and `done` is the mesh's response to it.
+ * - `asked` lists the jobs that wait for a person's answer.
+ * - `moment` is a snapshot for the map: `cells` has one byte per agent in base64, and `counts` has the agents in each state.
+ */
 const NumberedMesh = Type.Object(
   {
     at: Count,

@@ -27,6 +27,10 @@ const Message = Type.Object({
   ),
   error: Type.Optional(Type.String()),
 });
+/**
+ * An event of a message's stream. A `chunk` is data that the handler wrote, and belongs to a numbered `part` of the stream. A
+ * `discard` withdraws earlier chunks. A client resumes after an event by passing its `cursor`.
+ */
 const Event = Type.Union([
   Type.Object({ type: Type.Literal('chunk'), cursor: Type.String(), part: Type.Integer(), data: Type.Unknown() }),
   Type.Object({
@@ -95,12 +99,12 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** All stream readers of a fleet share one `MessageAccess`, and so a few long polls. */
+/** The client that reads streams from each fleet. All requests share it, so that many readers need only a few long polls. */
 const readers = new WeakMap<FleetConnection, MessageAccess>();
 
 /**
- * Opens a stream. It resolves only at the first read, after the message, the agent and the cursor have been checked, so that
- * those errors get an HTTP status.
+ * Opens the stream of a message. The promise resolves only after the message, the agent and the cursor have been validated, so
+ * that those errors get an HTTP status instead of breaking a response that has begun.
  */
 async function follow(
   fleet: FleetConnection,
@@ -111,6 +115,7 @@ async function follow(
   const shared = readers.get(fleet) ?? remoteAccess((request) => fleet.request(request));
   readers.set(fleet, shared);
   const checked = Promise.withResolvers<void>();
+  // `openStream` calls `read` only after its validation, so the first call signals that the request is valid.
   const read: MessageAccess['read'] = (cursor, stop) => {
     checked.resolve();
     return shared.read(cursor, stop);

@@ -8,6 +8,9 @@ const TIME = 'an age such as `2h`, an ISO 8601 time, or milliseconds since the e
 
 export const Notes = Type.Array(Type.String(), { description: 'What is missing from this answer, in sentences' });
 
+/**
+ * The query parameters that filter messages. In their descriptions, "it" is the message, and `at` is the field of `MessageRow`.
+ */
 export const FILTER = {
   q: optional('A whole id, key, user, attribute value, agent, type or state, `name=value`, or words of the error. Ignores case'),
   id: optional('Its own id, the one that its sender chose, or that of the input that caused it'),

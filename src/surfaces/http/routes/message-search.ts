@@ -16,7 +16,10 @@ import { type Route, route } from '../route.ts';
 import { MessageState } from './fleets-schemas.ts';
 import { FILTER, MessageRow, Notes } from './message-search-schemas.ts';
 
-/** How long a search waits for the index to catch up. It then answers with what is indexed, and says so. */
+/**
+ * How long a search waits for the search index to include the latest messages. After that it answers from what is indexed, and
+ * adds a note that says so.
+ */
 const INDEX_WAIT_MS = 10_000;
 
 const Text = Type.String();

@@ -24,6 +24,7 @@ import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 
 const id = Type.String({ description: "The message's own id after a send, and otherwise the id in the path" });
+/** The request body for sending a message. */
 const Sending = Type.Object(
   {
     contract: ContractName,
@@ -57,6 +58,7 @@ const Result = Type.Object({
   result: Type.Optional(Type.Unknown()),
   error: Type.Optional(Type.Object({ message: Type.String(), reason: Type.Union([Type.String(), Type.Null()]) })),
 });
+/** The error codes that are a message's own result, and are returned with status 200. Any other error fails the request. */
 const FAILURES = ['message-failed', 'deadlock', 'cancelled'];
 
 export const MESSAGE_ROUTES: readonly Route[] = [
@@ -119,7 +121,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       http.header('Location', `${http.req.path}/${sent.id}/result`);
       const accepted = { id: sent.id, state: 'pending' } as const;
       if (query.wait === undefined) return accepted;
-      // The message is stored, so an error here must not make the client send it again.
+      // The message is already stored. If the wait fails, answer `pending`, because an error would make the client send it again.
       return awaitResult(fleet, sent.id, query.wait, request).catch((error: unknown) => {
         if (error instanceof SkeinError && error.code === 'not-found') throw error;
         return accepted;
@@ -155,12 +157,14 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     }),
     async handle({ context, person, params: { fleet: name, ...target }, headers, body, signal }) {
       const fleet = await context.fleet(name);
-      // The default is `{}`, because a handler would take null for a timeout.
+      // The default is `{}` rather than null, because a handler would read null as a timeout of its wait.
       const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
       const key = idempotencyKeyHeader(headers);
+      // The fleet ignores a repeated signal with the same token, so derive the token from the idempotency key if there is one.
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
       if (!(await askFleet(fleet, { op: 'signal', ...target, data, token, person: person.name }, signal)))
         throw notOpenError(name, target.id);
+      // `kept` names the signals that were sent but that no handler has received yet.
       const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: target.id }, signal);
       return { received: !kept.includes(target.name), awaited };
     },
@@ -185,6 +189,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
   }),
 ];
 
+/** Waits up to `seconds` for the result of a message. Sets the status to 200 if it has ended, and otherwise leaves it at 202. */
 async function awaitResult(
   fleet: FleetConnection,
   message: string,

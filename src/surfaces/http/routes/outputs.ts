@@ -1,4 +1,7 @@
-/** The route that streams a fleet's output log as server-sent events. The client keeps the cursor. */
+/**
+ * The route that streams a fleet's output log (the numbered messages that its agents emit to the outside) as server-sent events.
+ * The cursor is the number of the last output that the client has seen. The server does not store it.
+ */
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import type { FleetClient } from '../../../features/fleet/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -43,10 +46,14 @@ export const OUTPUT_ROUTES: readonly Route[] = [
       const resumed = headers['last-event-id'];
       const stored = async (): Promise<FlowStatus['outputs']> =>
         (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
+      // Start after `Last-Event-ID`, or else after `after`, where 0 means before the oldest stored output. Default: after the
+      // newest.
       let cursor =
         resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
       let page = refuseGap(await askFleet<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
       return (async function* () {
+        // An event with only an id advances the client's cursor. One is sent first, and one after a page whose last output is
+        // filtered out.
         yield { id: cursor };
         for (; !signal.aborted; page = refuseGap(await nextPage(fleet, cursor), cursor))
           for (const { number, message } of page) {
@@ -61,6 +68,10 @@ export const OUTPUT_ROUTES: readonly Route[] = [
   }),
 ];
 
+/**
+ * Returns the page if it continues directly after `cursor`, and throws if retention has deleted outputs in between. Erased
+ * outputs are not an error: the output after such a gap has `follows`, the number of the output before the gap.
+ */
 function refuseGap(page: Outputs, cursor: number): Outputs {
   const first = (page[0]?.follows ?? (page[0]?.number ?? cursor + 1) - 1) + 1;
   if (first === cursor + 1) return page;

@@ -8,16 +8,19 @@ import { PAGE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { ScannedPage, scanPage, Text } from './ledger-sources.ts';
 
+/** How many recent decisions are read from the policy gate's own log. */
 const RECORDED_MAX = 2_000;
 const Verdict = Type.Enum(['allowed', 'denied', 'held']);
 const Texts = Type.Array(Type.String());
 
+/** A stored policy: its Cedar rules (`policies`), its packs of guardrails, and its reviewers. */
 interface StoredSet {
   readonly policies: readonly { readonly id: string; readonly text: string }[];
   readonly packs: readonly unknown[];
   readonly reviewers: readonly { readonly name: string }[];
 }
 
+/** A decision in the policy gate's own log. `policies` has the ids of the rules that matched. */
 interface Recorded {
   readonly action: { readonly kind: string; readonly id: string };
   readonly reason: string;
@@ -84,6 +87,7 @@ export const POLICY_ROUTES: readonly Route[] = [
     ),
     async handle({ context, query }) {
       const all = await listLedgers(context.deployments);
+      // Select the named ledger or, for the name of a fleet, the ledgers of all its partitions.
       const sources = all.filter(({ name }) => [name, /^(host\/flow\/[^/]+)\/\d+$/.exec(name)?.[1]].includes(query.ledger));
       if (sources.length === 0) throw notFound(`there is no ledger "${query.ledger}"`);
       let recorded: ReadonlyMap<string, readonly string[]> | undefined;
@@ -91,6 +95,7 @@ export const POLICY_ROUTES: readonly Route[] = [
         const decision = parsePolicyDecision(entry);
         if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) return null;
         const { id, rules, ...rest } = decision;
+        // Look up the rules behind the decision. The reason `own-work` means that no rule matched, so there are none to find.
         const isRuled = id !== null && rest.reason !== 'own-work';
         const known = isRuled ? (recorded ??= recordedRules(context.home)).get(`${id.split('@')[0]} ${rest.reason}`) : undefined;
         return { ledger: entry.ledger, index: entry.index, at: entry.at, ...rest, rules: known ?? rules };
@@ -100,8 +105,8 @@ export const POLICY_ROUTES: readonly Route[] = [
 ];
 
 /**
- * The rules behind recent decisions, by decision id and reason. The ledger names few rules, but the gate of the active policy
- * records its recent decisions in full.
+ * Maps `KIND/ID REASON` of each recent decision to the ids of the rules that matched. A ledger entry often omits the rules, but
+ * the policy gate also keeps a log of its own, which has its recent decisions in full.
  */
 function recordedRules(home: string): ReadonlyMap<string, readonly string[]> {
   const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly Recorded[];

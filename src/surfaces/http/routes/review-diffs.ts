@@ -25,8 +25,10 @@ const Line = Type.Object(
   { number: Count, parts: Type.Array(Type.Object({ text: Text, differs: Type.Boolean() })) },
   { title: 'DiffLine' },
 );
+/** One row of a side-by-side diff, with the old and the new line. `same` marks an unchanged row. */
 const Row = Type.Object({ before: orNull(Line), after: orNull(Line), same: Type.Boolean() }, { title: 'DiffRow' });
 const Hunk = Type.Object({ head: Text, rows: Type.Array(Row) }, { title: 'DiffHunk' });
+/** The content of a diff's cursor: how many old and new lines the earlier pages have shown. */
 const Position = Type.Object({ before: Count, after: Count });
 
 export const FilesQuery = Type.Object({
@@ -43,6 +45,10 @@ export const Diff = Type.Object(
   { title: 'FileDiff' },
 );
 
+/**
+ * One page of the files of the commit `change`. `reasons` say why the change was held for review, and each file lists the kinds
+ * of the reasons that mention it.
+ */
 export function pageOfFiles(
   change: string,
   files: readonly ChangedFile[],
@@ -54,6 +60,7 @@ export function pageOfFiles(
     return { path, from, status, modes, binary, added, removed, heldFor: [...new Set(own.map(({ kind }) => kind))] };
   });
   const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
+    // A negative sort key moves a file to the front, and keeps the order among those files.
     query.heldFirst === true && heldFor.length > 0 ? at - all.length : at,
   ]);
   const sum = (what: 'added' | 'removed'): number => files.reduce((total, file) => total + file[what], 0);
@@ -67,6 +74,7 @@ export function pageOfFiles(
   };
 }
 
+/** One page of a file's diff. `read` returns the patch, or the reason why it is `omitted`. */
 export async function pageOfDiff(file: ChangedFile, read: () => FilePatch | Promise<FilePatch>, cursor: string | undefined) {
   const found = file.binary ? { omitted: 'this is a binary file' } : await read();
   if ('omitted' in found) return { items: [], next: null, omitted: found.omitted };

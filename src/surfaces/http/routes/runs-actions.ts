@@ -1,6 +1,9 @@
 /**
- * The routes that change a run of coding agents: adding, cancelling and replying to a task, approving or rejecting a change, and
- * landing. Deciding and landing may open the run and execute its checks, so they run as CLI commands in child processes.
+ * The routes that change a run of coding agents: adding, cancelling and replying to a task, approving or rejecting a held change,
+ * and landing the run, which brings its commits to the checked-out branch. Approving, rejecting and landing may have to open the
+ * run and execute its checks, so they run as CLI commands in child processes (`context.command`).
+ *
+ * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,6 +19,7 @@ const POLL_MS = 100;
 const closed = { additionalProperties: false } as const;
 const TaskState = Type.Object({ id: Text, state: Text, detail: Text }, { title: 'TaskState' });
 const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
+/** The fields that describe a landing: `branch` moves `from` one commit `to` another, and `how` names the method. */
 const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, notes: Texts };
 const Landed = Type.Object({ ...LANDING, verdicts: Verdicts }, { title: 'LandedRun' });
 
@@ -94,8 +98,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       const [text, id] = [formatReply(body), body.id ?? randomUUID()];
       const { run, task } = params;
       await findTask(context, params);
-      // If the command has to resume the run, it lasts as long as the run does. So poll for the reply instead of awaiting the
-      // command.
+      // If the run has ended, the command resumes it and does not exit until the run ends again. So do not await the command, but
+      // poll the run until the reply appears in a task's messages. A failure of the command still fails the request.
       const command = context.command(person, ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task]);
       for (;;) {
         await Promise.race([command.then(() => sleep(POLL_MS)), sleep(POLL_MS, null, { signal })]);
@@ -137,6 +141,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, params: { run } }) {
       const { fleet, view } = await findRun(context, run);
       const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, [], { dryRun: true }));
+      // `given` marks the tasks that the user gave, as opposed to those that Skein found.
       const unfinished = view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
       return { branch, how, from, to, tasks, notes, plan, unfinished };
     },

@@ -1,4 +1,7 @@
-/** The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `fence` is its number. */
+/**
+ * The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `fence` is its number, and
+ * its `change` is its commit. In this file, `fleet` is the handle to all runs of the repository.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/history/changed-files.ts';
 import { storedOutput } from '../../../features/run/history/stored-output.ts';
@@ -15,6 +18,7 @@ import { Count, orNull, Text } from './runs-schemas.ts';
 
 const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
 const Params = Type.Object({ ...TASK_PARAMS, attempt: Count });
+/** The content of a transcript's cursor. */
 const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 const Event = Type.Object(
   {
@@ -49,6 +53,7 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
       const from = decodeCursor(query.cursor, Offset) ?? (query.tail === true ? 'end' : 0);
       const page = new RunTranscripts(fleet.repository, params.run).page(key, from);
       const isRunning = live && attempt.outcome === 'running';
+      // There is no transcript file. For the agent of an attempt that has ended, rebuild the events from its stored output.
       if (page === null) {
         const isRebuilt = !isRunning && key.role === 'agent';
         const { events, note } = isRebuilt
@@ -57,6 +62,7 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
         return { items: events.map(toTranscriptEvent), next: null, earlier: false, note };
       }
       const { events, earlier, next } = page;
+      // The transcript of an attempt that has ended is incomplete if its last event is not `end`.
       const isTruncated = !isRunning && next === null && events.length > 0 && events.at(-1)!.type !== 'end';
       const note = isTruncated ? 'the transcript is incomplete: Skein was killed or the disk was full' : null;
       return { items: events.map(toTranscriptEvent), next: next === null ? null : encodeCursor(next), earlier, note };
@@ -107,7 +113,10 @@ async function findAttempt(context: ApiContext, which: AttemptAddress) {
   return { ...found, attempt };
 }
 
-/** Only the commit in an attempt's record can be read. A change that contains a secret is never recorded there. */
+/**
+ * The commit of an attempt, its changed files, and its reasons for review. The commit always comes from the attempt's record, so
+ * a client cannot read any other. A change that contains a secret is never recorded there, and so cannot be read.
+ */
 async function findChange(context: ApiContext, which: AttemptAddress) {
   const { fleet, task, attempt } = await findAttempt(context, which);
   const [{ repository }, { change }] = [fleet, attempt];

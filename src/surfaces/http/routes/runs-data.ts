@@ -1,5 +1,6 @@
 /**
  * Reads the runs of the served git repository for the routes about runs. Here `fleet` is the handle to all runs of a repository.
+ * A `RunSnapshot` has all the records of one run (`view`), and says whether a process is running it (`live`).
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
@@ -18,13 +19,19 @@ export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
 
 /** A summary of one run, with what the run list, the board and the inbox show. */
 export interface RunDigest {
+  /** The run's row in the list of runs. */
   readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
+  /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
   readonly runId?: RunSnapshot['runId'];
   readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent', string> & {
+    /** For a follow-up task, which a reply to a landed task created: the id of the original task. */
     readonly follows: string | undefined;
+    /** When the last attempt ended or, failing that, when it or the run started. In epoch milliseconds. */
     readonly at: number;
   })[];
+  /** The changes that await review. */
   readonly held: readonly HeldChange[];
+  /** The questions of agents that await a person's answer. */
   readonly questions: readonly Question[];
 }
 
@@ -65,14 +72,17 @@ export async function findTask(
   return { ...found, task };
 }
 
+/** A task's state for the API. A cancelled task is stored as `failed`, but shown as `cancelled`. */
 export function displayedTaskState({ state, cancelledBy }: work.TaskRecord): work.TaskState | 'cancelled' {
   return cancelledBy !== undefined && state === 'failed' ? 'cancelled' : state;
 }
 
+/** Whether the run's process died before the run ended. */
 export function isInterrupted({ view, live }: RunSnapshot): boolean {
   return !live && view.run.endedAt === null;
 }
 
+/** Summarizes a run. A run that could not be read gets an empty summary with the phase `unreadable`. */
 function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
     const nothing = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
@@ -111,6 +121,8 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
     const why = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
+    // The detail is the reasons for review, the agent's question, the dependencies that it waits for, or else the task's own
+    // detail.
     const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : why;
     return { id: spec.id, title: spec.title, state: displayedTaskState(task), detail, agent, follows, at: endedAt ?? startedAt };
   });

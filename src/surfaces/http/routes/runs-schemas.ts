@@ -8,15 +8,18 @@ export const Count = Type.Integer({ minimum: 0 });
 export const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 const IsEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
 const Cost = Type.Union([Count, Type.Literal('unknown')], { description: 'In millionths of a USD' });
+/** The reasons why a change needs a person's review. */
 export const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }, { title: 'ReviewReason' }));
 export const Ticket = Type.Object({ id: Text, url: Type.String({ description: 'May be empty' }) }, { title: 'TicketLink' });
 export const FleetTaskName = Type.Object({ fleet: Text, agent: Text, task: Text }, { title: 'FleetTaskName' });
+/** The schema of a `fleet` field, which names the fleet that a task belongs to. */
 const InFleet = Type.Optional(
   Type.String({
     description:
       "Present for a task of a fleet's coding agent. Then `agent` and `task` name it, and `run` may be on another machine",
   }),
 );
+/** How much of a run has reached the user's checked-out branch. Null if that branch has none of the run's commits. */
 const Landing = orNull(
   Type.Object(
     { branch: Text, tasks: Count },
@@ -40,12 +43,14 @@ export const Verdicts = Type.Array(
   ),
 );
 
+/** The columns of the console's task board. */
 export const COLUMNS = ['queued', 'working', 'needs-you', 'not-done', 'done'] as const;
 export const ColumnCounts = Type.Object(Object.fromEntries(COLUMNS.map((column) => [column, Count])), {
   title: 'BoardCounts',
   description: 'The number of tasks in each column of the board',
 });
 
+/** A run in the list of runs. `tasks`, `landed` and `held` count tasks, and `reason` says why the run stopped or finished. */
 export const RunRow = Type.Object(
   {
     run: Text,
@@ -107,6 +112,10 @@ export const TaskRow = Type.Object(
   { title: 'TaskRow' },
 );
 
+/**
+ * A task with its conversation and attempts. `files` are the paths that it may change, and `next` says what the user can do about
+ * it. In an attempt, `change` is the commit, and `violations` are the reasons why it was rejected.
+ */
 export const Task = Type.Object(
   {
     ...TaskRow.properties,
@@ -150,6 +159,7 @@ export const Task = Type.Object(
   { title: 'Task' },
 );
 
+/** A change that has awaited review since the time `since`. */
 export const HeldChange = Type.Object(
   {
     fleet: InFleet,
@@ -167,6 +177,7 @@ export const HeldChange = Type.Object(
 );
 export type HeldChange = Static<typeof HeldChange>;
 
+/** A question that an agent has asked, and that awaits a person's reply. */
 export const Question = Type.Object(
   { fleet: InFleet, run: Text, task: Text, title: Text, agent: Text, question: Text, since: Text },
   { title: 'Question' },

@@ -1,4 +1,9 @@
-/** The routes that read the runs of coding agents and their tasks. */
+/**
+ * The routes that read the runs of coding agents and their tasks.
+ *
+ * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `delivered` says
+ * where a run's changes went: into pull requests, or onto the user's checked-out branch (`landing`).
+ */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
@@ -29,6 +34,7 @@ import {
 } from './runs-data.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
+/** A graph with more tasks than this is sent without their titles. */
 const TITLES_MAX = 240;
 const FILTER = {
   state: Type.Optional(Text),
@@ -154,6 +160,8 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, params }) {
       const { task, live, view } = await findTask(context, params);
       const summary = taskDocument(params.run, task);
+      // Find the newest follow-up task of this conversation. A follow-up names the conversation's first task in `follows`. Those
+      // that only `merge` a commit do not count.
       const latest =
         view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
       const { startedAt: since, landed } = view.run;
@@ -176,6 +184,8 @@ export const RUN_ROUTES: readonly Route[] = [
         next: summary.next ?? '',
         attempts: summary.attempts.map(
           ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
+            // For a held or landed attempt, the check results are stored with the task. `said` is the agent's last message, and
+            // `fence` is the attempt's number.
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
             const judged = {
               violations,
@@ -227,7 +237,7 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
-  // Include the usage that running agents have reported, which is not charged yet.
+  // Include the usage that running agents have reported so far (`metered`), which is not yet part of the run's totals.
   const usages = [
     ...Object.values(view.run.used ?? {}),
     ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),
@@ -268,6 +278,10 @@ function landedOn({ landing }: Delivered): Static<typeof Run>['landedOn'] {
   return landing && { branch: landing.branch, tasks: landing.tasks.size };
 }
 
+/**
+ * The commands that the user should run next. `states` counts the tasks by state, and `onBranch` is the number of landed tasks
+ * that the checked-out branch has already.
+ */
 function nextCommands(summary: RunSummary, states: Readonly<Record<string, number>>, onBranch: number): string[] {
   const { run, phase, landed } = summary;
   if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);

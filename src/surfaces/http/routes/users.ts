@@ -18,6 +18,7 @@ export const USER_ROUTES: readonly Route[] = [
     params: FleetParams,
     body: UserBody,
     response: Type.Object({
+      // How many messages, stored records, journal items (`journaled`), ledger entries and memories were erased.
       messages: Type.Integer(),
       records: Type.Integer(),
       journaled: Type.Integer(),

@@ -1,4 +1,8 @@
-/** The Memory section of the console: searches what agents have learned, and shows the provenance of a result. */
+/**
+ * The Memory section of the console: searches what agents have learned, and shows the provenance of a result.
+ *
+ * In this file a `Memory` is a whole store, and a `Hit` is one entry that a search found in it.
+ */
 import {
   type Area,
   Badge,
@@ -27,6 +31,7 @@ import {
 } from '../ui.ts';
 import './memory.css';
 
+/** The most results that one search shows. */
 const LIMIT = 100;
 
 type Memory = Schema<'Memory'>;
@@ -52,6 +57,7 @@ function Memories({ query }: ViewProps): View {
   );
 }
 
+/** The search form and its results. The selected store, search text, scope and entry are parameters of the page's URL. */
 function Results({ memories, query }: { readonly memories: readonly Memory[]; readonly query: ViewProps['query'] }): View {
   const name = query['memory'] ?? memories[0]!.name;
   const memory = memories.find((one) => one.name === name);
@@ -68,6 +74,7 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
     { title: 'Confidence', kind: 'number', cell: confidence },
     { title: 'Learned', kind: 'optional', cell: ({ at }: Hit) => <Time at={at} /> },
   ];
+  // `gaps` are sentences about what the search could not cover.
   const results = ({ items, gaps }: Found): View => (
     <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} />}>
       {gaps.map((gap) => (
@@ -100,6 +107,7 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
   );
 }
 
+/** A hit's confidence in percent (the API gives 0 to 1000). An entry is `contested` if it has concurrent versions. */
 function confidence(hit: Hit): View {
   return (
     <>
@@ -113,6 +121,7 @@ function confidence(hit: Hit): View {
   );
 }
 
+/** The side panel that shows who wrote an entry, when, and what it was derived from. */
 function Provenance({ hit }: { readonly hit: Hit }): View {
   const text = (value: string): View => (
     <p class="memory-text">

@@ -1,9 +1,9 @@
 /**
- * The Mesh section of the console. For the mesh of `skein mesh up` it shows a summary, the map of its agents, charts of the last
- * operation, and the details of the selected sector. It also lists the members of running fleets.
+ * The Mesh section of the console. It lists the members of running fleets. For the numbered mesh, which `skein mesh up` runs, it
+ * shows a summary, a map of the agents, charts of the last operation, and the details of the selected sector.
  *
- * Agents are grouped into clusters and sectors, and T is the target time at which they commit an operation. `cells` has one byte
- * for each agent: its lowest three bits are the state, and 255 means that the position has no agent.
+ * The map is drawn from `moment`, a snapshot of all agents. Its `cells` have one byte for each agent: the lowest three bits are
+ * the agent's state number, and the value 255 means that the position has no agent.
  */
 import { act, CommandReplyNotice } from '../act.tsx';
 import { ArrivalChart, DispatchChart } from '../charts.tsx';
@@ -42,7 +42,9 @@ import './mesh.css';
 
 /** The state number of an agent that is offline. */
 const LOST = 4;
+/** How often the list of fleets is reloaded. */
 const FLEETS_MS = 5000;
+/** Constants that the server embeds in the page, such as the names of the agent states. */
 const boot = JSON.parse(document.querySelector('#boot')!.textContent) as BootData;
 
 export const MESH: Area = { views: { '/mesh': MeshView } };
@@ -69,6 +71,7 @@ function MeshView(): View {
   );
 }
 
+/** The dashboard of the numbered mesh. `mesh.at` is the time of the data, and `mesh.last` is the latest operation. */
 function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   const dark = useStore(isDark);
   const { sector = '' } = useQuery();
@@ -77,6 +80,8 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   const reachable = status.active + status.degraded;
   const next = status.underWay[0];
   const strong = (text: string): View => <b>{text}</b>;
+  // The sentence below the title counts down to an operation in progress, or else describes the last operation. If `timed` is
+  // false, that operation had no target time.
   const lede =
     next !== undefined && next.target > mesh.at
       ? [
@@ -95,12 +100,14 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
             last.timed === false ? ' completed' : ` committed within ${last.windowMs} ms of the target time T`,
             `, ${formatDuration(mesh.at - last.target)} ago`,
           ];
+  // Everything that restricts the mesh at present. `mesh.asked` lists the jobs that wait for a person's answer.
   const notes = [
     ...(status.openClusters > 0 ? [`${formatInteger(status.openClusters)} clusters have an open circuit breaker`] : []),
     ...(status.frozen.length > 0 ? [`frozen: ${status.frozen.slice(0, 4).join(', ')}`] : []),
     ...status.restrictions,
     ...mesh.asked.map(({ job, asked, text }) => `job ${job} is waiting for ${asked.join(' or ')}: ${text}`),
   ];
+  // An incident is a failure at the place `where`, and `done` says how the mesh responded.
   const incidents = mesh.incidents.map(({ at, where, agents, done }) => (
     <li key={at + where}>
       <time>{formatClockTime(at)}</time>
@@ -120,6 +127,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
       {incidents.length === 0 ? <p class="dim">No incidents.</p> : <ol class="feed">{incidents}</ol>}
     </>
   );
+  // `offUs` has the quantiles of the agents' delay after T, in microseconds.
   const stats: readonly (Stat | false)[] = [
     { label: 'Mean time to be ready', value: formatDuration(status.meanImpedanceMs) },
     { label: 'Offline', value: formatInteger(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
@@ -224,6 +232,7 @@ function Ask(): View {
   );
 }
 
+/** The side panel for one sector: a cell for each agent, and buttons that heal (repair) or freeze the sector. */
 function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh }): View {
   const [plan, setPlan] = useState<CommandReply | null>(null);
   const [done, setDone] = useState<CommandReply | null>(null);
@@ -238,7 +247,8 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
   const target = `sector/${sector}`;
   const isFrozen = mesh.status.frozen.includes(target) || mesh.status.frozen.includes('mesh');
   const mayPlan = useMissingRoleReason('operator') === '';
-  // Load the plan for healing the sector, so that it is shown before the user presses the button.
+  // Load the plan for healing the sector, so that it is shown before the user presses the button. `act` runs a mesh command on
+  // the server. With `true` it is a dry run, and the lines in the reply's `says` describe what the command would do.
   useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, lost > 0]);
   const press = (command: string) => async (): Promise<void> => setDone(await act([command, target]));
   return (

@@ -18,7 +18,7 @@ import { formatCost, type Span } from './message-waterfall.tsx';
 export function Conversation({ fleet, event }: { readonly fleet: string; readonly event: Span }): View {
   const route = endpoint('/fleets/{fleet}/messages/{id}/conversation', { fleet, id: event.message, event: event.id });
   const resource = useData(route, event.status === 'running' ? 'live' : 'once');
-  // Keep showing the streamed text until the final one has loaded.
+  // When the call ends, the conversation is loaded again. Keep showing the streamed text until that final version has arrived.
   const last = useRef(resource);
   if (resource.state !== 'loading') last.current = resource;
   const draw = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (

@@ -1,4 +1,7 @@
-/** The side panel for one event of a message's timeline: its times, cost, error, input and output. */
+/**
+ * The side panel for one event of a message's timeline: its times, cost, error, input and output. A timeline lists everything
+ * that happened to a message of a fleet, such as attempts, steps, sleeps and calls of other agents. A `Span` is one such event.
+ */
 import {
   Code,
   type Content,
@@ -29,7 +32,7 @@ interface EventProps {
   readonly event: Span;
 }
 
-/** `children` are the event's action buttons. */
+/** Shows the details of `event`. `events` is the whole timeline, and `children` are the event's action buttons. */
 export function EventDetails({
   fleet,
   event,
@@ -55,9 +58,11 @@ export function EventDetails({
   } = event;
   const head = useRef<HTMLDivElement>(null);
   const isChosen = useQuery()['event'] === id;
-  // Scroll to the panel, which is below the waterfall on a narrow screen.
+  // Scroll to this panel when the user selects its event. On a narrow screen the panel is below the timeline's chart.
   useEffect(() => void (isChosen && head.current?.scrollIntoView({ block: 'nearest' })), [isChosen]);
+  // Find the event of the related message: for a call the message that it sent, and otherwise the message being handled.
   const sent = events.filter((one) => (kind === 'call' ? one.parent === id : one.id === event.message));
+  // A call, an attempt or a failed event without an input of its own shows that message's data as its input.
   const showsMessage =
     sent.length === 1 &&
     model === undefined &&
@@ -110,6 +115,7 @@ export function EventDetails({
   );
 }
 
+/** Shows the event's `value` or `input` as JSON. A large value is loaded only when the user asks for it. */
 function Value({
   fleet,
   event,

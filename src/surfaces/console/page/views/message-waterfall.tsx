@@ -1,15 +1,22 @@
-/** Turns the events of a message's timeline into the nested lanes of a waterfall chart. */
+/**
+ * Turns the timeline of a fleet's message (its attempts, steps, waits and calls) into the nested lanes of a waterfall chart. A
+ * lane is one row of the chart, and a bar is a period within a lane. Here a *run* is one execution of a handler.
+ */
 /// <reference lib="es2024.collection" />
 import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, escapeInvisible } from '../ui.ts';
 import { shortType, stateTone } from './fleets-parts.tsx';
 
 type Cost = Schema<'TimelineCost'>;
-/** An event, or an attempt merged from its `runs`. An attempt has one run of the handler, and one more after each suspension. */
+/**
+ * An event of the timeline, or a whole attempt that was merged from the events in `runs`. A handler is suspended while it waits,
+ * and runs again afterwards, so one attempt can consist of several runs.
+ */
 export type Span = Schema<'TimelineEvent'> & { readonly runs?: readonly Schema<'TimelineEvent'>[] };
 
+/** The statuses that are too ordinary to be noted beside a lane's label. */
 const UNREMARKABLE = ['completed', 'sent', 'received', 'decided'];
 
-/** Merges the runs of each attempt into one span. */
+/** Merges the runs of each attempt into one span. In a later run, `continues` is the id of the attempt's first run. */
 export function mergeRuns(events: readonly Span[]): Span[] {
   return Array.from(
     Map.groupBy(events, ({ id, continues }) => continues ?? id),
@@ -24,6 +31,10 @@ export function mergeRuns(events: readonly Span[]): Span[] {
   );
 }
 
+/**
+ * Builds one lane for each span, with children after their parent. `waits` says what unfinished messages are waiting for, and
+ * `current` is the id of the selected span.
+ */
 export function buildLanes(
   spans: readonly Span[],
   waits: readonly Schema<'TimelineWait'>[],
@@ -35,6 +46,7 @@ export function buildLanes(
     const { id, kind, status, cost } = span;
     const below = children.get(id) ?? [];
     const notes = [!UNREMARKABLE.includes(status) && status.replace('-', ' '), (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd)];
+    // A message that still waits for its first attempt gets a bar without an end.
     const isUnstarted = kind === 'message' && below.length === 0 && waits.some(({ message }) => message === id);
     const lane: Lane = {
       ...spanLabels(span),
@@ -50,6 +62,7 @@ export function buildLanes(
   return (children.get(null) ?? []).flatMap((span) => lanes(span, 0));
 }
 
+/** The two texts that name a span: its kind, and a label such as the name of the step, agent or model. */
 export function spanLabels({ kind, name, agent, model }: Span): { readonly kind: string; readonly label: string } {
   if (model !== undefined) return { kind: 'model', label: escapeInvisible(model) };
   if (kind === 'attempt')
@@ -76,6 +89,10 @@ export function deadline(at: number): View {
   );
 }
 
+/**
+ * The bars of one lane. An attempt or a step has a bar for each run, and thin bars for its time in the queue, its suspensions,
+ * and the backoff before its retry at `until`. Any other event is one bar. A bar with `to: null` has not ended yet.
+ */
 function buildBars(span: Span): Bar[] {
   const { kind, at, status, queuedMs = 0, until, runs = [span] } = span;
   const spanEnd = (one: Span): number | null =>

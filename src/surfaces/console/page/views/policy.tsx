@@ -28,6 +28,10 @@ import {
 import { entryLink, type Ledger, nothingFound } from './records.tsx';
 
 const TONES = { allowed: 'ok', denied: 'bad', held: 'review' } as const;
+/**
+ * Readable text for the reason codes of decisions. `own-work` means that no policy matched and the host's own rules allowed the
+ * action.
+ */
 const REASONS = new Map([
   ['own-work', 'no rule objects'],
   ['permitted', 'a rule permits it'],
@@ -46,6 +50,8 @@ function PolicyView({ query }: ViewProps): View {
   const ledgers = useData(endpoint('/ledgers', { limit: 500 }));
   const active = policy.data?.active;
   const status = active != null && <Badge tone="ok">{active.slice(0, 12)} active</Badge>;
+  // Offers the ledgers to choose from: fleets first, then runs, then the rest. The ledgers of a fleet's partitions
+  // (`host/flow/FLEET/N`) are combined under the fleet's name.
   const decisions = ({ items }: Page<Ledger>): View => {
     const names = new Set(items.map(({ name }) => name.replace(/^(host\/flow\/[^/]+)\/\d+$/, '$1')));
     names.delete('policy');
@@ -73,6 +79,7 @@ function PolicyView({ query }: ViewProps): View {
   );
 }
 
+/** The table of the decisions in one ledger. `names` are the ledgers that the user can select. */
 function Decisions({ names, query }: { readonly names: readonly string[]; readonly query: ViewProps['query'] }): View {
   const filter = { ledger: query['ledger'] ?? names[0], verdict: query['verdict'] };
   const paged = usePaged(endpoint('/policy/decisions', filter), { pace: 10_000 });
@@ -105,6 +112,7 @@ function Decisions({ names, query }: { readonly names: readonly string[]; readon
   );
 }
 
+/** The tab that shows the active policy: its reviewers, Cedar rules, packs of guardrails, and history. */
 function rules(policy: Policy): View {
   const own = 'The policy option of a fleet is part of its code. It applies too, and is not shown here.';
   if (policy.active === null)

@@ -1,6 +1,6 @@
 /**
- * The buttons that retry a dead letter, and the stack trace of its error. A retry that would repeat finished steps is confirmed
- * first.
+ * The buttons that retry a dead letter, and the stack trace of its error. If a retry would repeat finished steps, the user must
+ * confirm it first.
  */
 import { Action, call, Code, type Endpoint, Load, type Schema, useData, type View } from '../ui.ts';
 
@@ -16,9 +16,12 @@ type Retried = Schema<'RetryDeadLetterResponse'>;
 interface RetryProps {
   /** The API path of the dead letter. */
   readonly address: string;
+  /** Whether a retry would run finished steps again. */
   readonly repeats: boolean;
+  /** Returns the text of the toast that is shown after the retry was accepted. */
   readonly done: (result: { readonly done: string }) => string;
   readonly kind?: 'primary';
+  /** The reason why the button is disabled, or false. */
   readonly disabled?: string | false;
 }
 
@@ -38,6 +41,7 @@ export function retryAction({ address, repeats, done, kind, disabled }: RetryPro
   );
 }
 
+/** The button that starts the message again from the beginning, and so repeats all its steps. */
 export function restartAction({ address, done, disabled }: Omit<RetryProps, 'repeats'>): View {
   const confirm = { title: 'Start this message again?', body: <RetryPlan address={`${address}?restart=true`} /> };
   const run = (): Promise<Retried> => retry(`${address}/retry?restart=true`);
@@ -58,6 +62,7 @@ function retry(path: string): Promise<Retried> {
   return call(`/api/v1${path}`, { method: 'POST', body: {} });
 }
 
+/** The server's description of what a retry would keep and what it would run again. */
 function RetryPlan({ address }: { readonly address: string }): View {
   const letter = useData(address as Endpoint<Schema<'GetDeadLetterResponse'>>);
   return <Load of={letter}>{(found) => <p>{found.retry?.summary ?? 'It is delivered again.'}</p>}</Load>;

@@ -1,6 +1,6 @@
 /**
  * The diff viewer for an agent's change: its list of files and their diffs. The files that caused the change to be held for
- * review come first. Lines load as they come near the viewport, and anything that is left out is named.
+ * review come first. Lines load as they come near the viewport. If a diff cannot be shown, the viewer says why.
  */
 import { Exact } from '../components/exact.tsx';
 import {
@@ -28,6 +28,7 @@ import type { TaskName } from './runs-labels.tsx';
 const FILES_PER_PAGE = 300;
 /** Files are loaded eagerly up to about this many lines, so that the browser's search covers all of a small change. */
 const EAGER_LINES = 500;
+/** An estimate of the unchanged lines that a file's diff shows around its changes. */
 const CONTEXT_LINES = 20;
 const LAYOUT_KEY = 'skein-diff-layout';
 
@@ -36,8 +37,11 @@ type File = Schema<'ChangedFile'>;
 interface DiffProps {
   /** The task to which line comments are sent. */
   readonly task: TaskName;
+  /** The API endpoint that lists the changed files. */
   readonly files: Endpoint<Schema<'ChangedFiles'>>;
+  /** Returns the API endpoint for one page of a file's diff. With `whole`, the diff includes all unchanged lines. */
   readonly diffOf: (query: { path: string; cursor: string | null; whole: boolean }) => Endpoint<Schema<'FileDiff'>>;
+  /** Set if `diffOf` supports `whole`. */
   readonly hasWholeFiles?: true;
   /** Renders the action buttons for the change that is on screen. */
   readonly actions: (shown: Schema<'ChangedFiles'>) => Content;
@@ -45,9 +49,13 @@ interface DiffProps {
 
 interface FileProps extends Pick<DiffProps, 'diffOf' | 'hasWholeFiles'> {
   readonly file: File;
+  /** The hash of the change's commit. */
   readonly change: string;
+  /** The reviewer's unsent reply, which holds the line comments. */
   readonly draft: Draft;
+  /** True for the side-by-side layout, and false for the unified layout. */
   readonly isSplit: boolean;
+  /** Whether the diff loads at once, instead of when it comes near the viewport. */
   readonly isEager: boolean;
 }
 
@@ -108,6 +116,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
   );
 }
 
+/** Whether the side-by-side layout is selected, and a setter. The choice is saved in `localStorage`. */
 function useSplit(): [boolean, (isSplit: boolean) => void] {
   const remember = (layout?: string): string | null => {
     try {
@@ -169,6 +178,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
   );
 }
 
+/** The collapsible section for one file. `heldFor` lists the kinds of review reason that name this file. */
 function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
   const { file, hasWholeFiles } = props;
   const { from, status, modes, binary, heldFor } = file;
@@ -199,6 +209,7 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
   );
 }
 
+/** One page of a file's diff, followed by the next page if there is one. It is a placeholder until it comes near the viewport. */
 function Part(props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null }): View {
   const { file, change, diffOf: diffEndpoint, cursor, isWhole } = props;
   const [isWanted, setWanted] = useState(props.isEager);

@@ -7,7 +7,7 @@ import { type Schema, toast, useSession } from '../ui.ts';
 import { type TaskName, taskHref } from './runs-labels.tsx';
 
 export interface DraftComment extends Required<Schema<'LineComment'>> {
-  /** The commit whose diff it was written on. */
+  /** The commit on whose diff the comment was written. */
   readonly change: string;
 }
 
@@ -19,9 +19,12 @@ interface Contents {
 }
 
 const EMPTY: Contents = { id: '', text: '', comments: [] };
+/** The drafts in use, by their key in `localStorage`. */
 const drafts = new Map<string, Draft>();
+/** Updates a draft when another tab has changed it. */
 addEventListener('storage', ({ key }) => drafts.get(key ?? '')?.set(read(key!)));
 
+/** The draft for a task. Each state directory, signed-in person and task has its own. */
 export function useDraft(task: TaskName): Draft {
   const { home, person } = useSession();
   const key = `skein-draft ${JSON.stringify([home, person.name, taskHref(task)])}`;
@@ -29,10 +32,11 @@ export function useDraft(task: TaskName): Draft {
   return drafts.get(key)!;
 }
 
-/** Identifies a comment by the line that it is attached to. */
+/** A comment's *anchor*: a string that identifies it by the commit, file and line that it is attached to. */
 export const commentAnchor = ({ change, path, side, line }: Omit<DraftComment, 'text' | 'quote'>): string =>
   `${change} ${side} ${line} ${path}`;
 
+/** An observable draft. Components subscribe to it through the base class `Store`. */
 export class Draft extends Store<Contents> {
   readonly #key: string;
   /** The anchor of the comment that takes the focus when it is next rendered. */
@@ -54,6 +58,7 @@ export class Draft extends Store<Contents> {
     }
   }
 
+  /** Adds the comment unless its line has one already, and gives that line's comment the focus. */
   open(comment: DraftComment): void {
     this.opened = commentAnchor(comment);
     const { comments } = this.value;
@@ -69,7 +74,7 @@ export class Draft extends Store<Contents> {
     });
   }
 
-  /** Removes what was `sent` from the draft, and keeps what was written while it was being sent. */
+  /** Removes the text and comments in `sent` from the draft. Anything that the user wrote during the sending stays. */
   clear(sent: Contents): void {
     const { text, comments } = this.value;
     this.edit({ text: text === sent.text ? '' : text, comments: comments.filter((one) => !sent.comments.includes(one)) });

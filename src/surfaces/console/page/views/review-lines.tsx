@@ -1,4 +1,10 @@
-/** The lines of a diff, unified or split, with syntax and word highlighting. Clicking a line's number opens a comment. */
+/**
+ * The lines of a diff, unified or split (side by side), with syntax and word highlighting. Clicking a line's number opens a
+ * comment.
+ *
+ * A row has an old line (`before`), a new line (`after`) or both, and `same` marks an unchanged row. A line consists of `parts`,
+ * in which `differs` marks the changed words. An *anchor* is a string that identifies the line of a comment.
+ */
 import { markInvisible } from '../components/exact.tsx';
 import type { Token } from '../components/grammars.ts';
 import { type Highlighter, useHighlighter } from '../components/highlight.ts';
@@ -8,6 +14,7 @@ import { commentAnchor, type Draft } from './review-drafts.ts';
 import { CommentEditor } from './review-reply.tsx';
 
 const SIDES = ['before', 'after'] as const;
+/** The most characters of a line that a comment quotes. */
 const QUOTE_CHARS = 200;
 
 type Side = (typeof SIDES)[number];
@@ -18,7 +25,9 @@ type Tokens = ReadonlyMap<Line, readonly Token[]>;
 interface Props {
   readonly hunks: readonly Schema<'DiffHunk'>[];
   readonly path: string;
+  /** The hash of the commit that the diff belongs to. */
   readonly change: string;
+  /** The reviewer's unsent reply, which holds the line comments. */
   readonly draft: Draft;
   readonly isSplit: boolean;
 }
@@ -65,8 +74,8 @@ function tokenizeHunks(hunks: Props['hunks'], highlight: Highlighter): Tokens {
 }
 
 /**
- * Orders side-by-side rows for the unified layout. An edited line follows its old version, and other removed lines come before
- * the added ones.
+ * Orders side-by-side rows for the unified layout. The new version of an edited line directly follows its old version. Among the
+ * other changed lines of a block, the removed ones come before the added ones.
  */
 function unify(rows: readonly Row[]): Row[] {
   const [unified, added]: [Row[], Row[]] = [[], []];
@@ -79,7 +88,9 @@ function unify(rows: readonly Row[]): Row[] {
   return [...unified, ...added];
 }
 
+/** Renders one row, and below it the editors of its comments. `anchors` identifies the lines that have a comment. */
 function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Tokens, anchors: readonly string[]): Content {
+  // The side whose text the unified layout shows.
   const main = row.after === null ? 'before' : 'after';
   const place = (side: Side) => ({ change, path, side, line: row[side]!.number });
   const tint = (side: Side): string => (row.same ? '' : row[side] === null ? 'diff-none' : `diff-${side}`);
@@ -128,6 +139,7 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
 /** Renders a line, splitting its syntax tokens at the borders of the changed words. */
 function drawLine({ parts }: Line, side: Side, tokens: readonly Token[]): Content {
   const Mark = side === 'before' ? 'del' : 'ins';
+  // The position in `tokens`: the current token, and how many of its characters have been rendered.
   let [index, offset] = [0, 0];
   return parts.map(({ text, differs }) => {
     const pieces: Content[] = [];

@@ -1,4 +1,7 @@
-/** The components for replying to a task's agent: the conversation, line comments, and the form that sends them as one reply. */
+/**
+ * The components for replying to a task's agent: the conversation, line comments, and the form that sends them as one reply.
+ * Until it is sent, the reply is a `Draft`, which the browser stores. An *anchor* identifies the line of a comment.
+ */
 import { useLayoutEffect } from 'preact/hooks';
 import { Dialog } from '../components/dialog.tsx';
 import { Exact } from '../components/exact.tsx';
@@ -30,14 +33,19 @@ import { commentAnchor, type Draft, useDraft } from './review-drafts.ts';
 import { type TaskName, taskHref } from './runs-labels.tsx';
 import './review.css';
 
+/** How often `SentNotice` polls for the result of a message. */
 const OUTCOME_MS = 2000;
 
-/** Called after a reply was sent, with the task that continues and, in a fleet, the id of the message. */
+/**
+ * Called after a reply was sent. `task` is the task in which the agent continues, which may be a new follow-up task. For the task
+ * of a fleet, `message` is the id of the fleet message that carries the reply.
+ */
 export type OnSent = (task: TaskName, message?: string) => void;
 
 /** Navigates to the page on which the agent's next change will appear. */
 export const goToTaskDiff: OnSent = (task, sent) => navigate(taskHref(task, { tab: 'diff', sent }));
 
+/** The messages between the agent and people. If `isAsked`, the agent waits for an answer, and a reply form follows. */
 export function Conversation(props: {
   readonly task: TaskName;
   readonly messages: readonly { readonly by: string; readonly text: string; readonly at?: string }[];
@@ -146,6 +154,7 @@ export function ReplyForm(props: {
   );
 }
 
+/** Posts the draft to the task's run or fleet, and then removes the sent text and comments from the draft. */
 async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void> {
   const sent = draft.value;
   const comments = sent.comments.filter(({ text }) => text.trim() !== '').map(({ change: _change, ...comment }) => comment);
@@ -164,6 +173,7 @@ async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void>
   onSent(next, message);
 }
 
+/** The text box for one line comment. With `withQuote`, it also shows the line that the comment is about. */
 export function CommentEditor({
   draft,
   anchor,
@@ -175,6 +185,7 @@ export function CommentEditor({
 }): View | null {
   const comment = useStore(draft).comments.find((one) => commentAnchor(one) === anchor);
   const input = useRef<HTMLTextAreaElement>(null);
+  // Take the focus once, if the user has just opened this comment.
   useLayoutEffect(() => {
     if (draft.opened !== anchor) return;
     draft.opened = '';

@@ -1,6 +1,9 @@
 /**
  * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task, approving or rejecting a held
- * change, and landing the run.
+ * change, and landing the run. A *task* lands on the run's own branch. Landing the *run* then brings those commits to the branch
+ * that the user has checked out.
+ *
+ * Each button is an `Action`. Its `run` callback receives the comment and the named inputs of the confirmation dialog.
  */
 import { Action, endpoint, Facts, Load, Notice, plural, post, type Schema, useData, type View, formatInteger } from '../ui.ts';
 import { stateLabel, ReviewReasons } from './runs-labels.tsx';
@@ -73,12 +76,15 @@ export function CancelTask({ run, task }: TaskProps): View {
   );
 }
 
+/** A held change as the reviewer sees it. */
 export interface Reviewed {
   /** The change whose diff is on screen. */
   readonly shown: Schema<'ChangedFiles'>;
+  /** Why the change was held for review. */
   readonly reasons: readonly Schema<'ReviewReason'>[];
 }
 
+/** The text of the approval dialog: the exact change, and the reasons for review that the approver accepts. */
 export function WhatIsApproved({ shown: { change, total, items, added, removed }, reasons }: Reviewed): View {
   return (
     <>
@@ -92,6 +98,7 @@ export function WhatIsApproved({ shown: { change, total, items, added, removed }
   );
 }
 
+/** The buttons that reject and approve a held change. */
 export function Decide({ run, task, ...reviewed }: TaskProps & Reviewed): View {
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/runs/{run}/tasks/{task}/${decision}`, { run, task }, { change: reviewed.shown.change, comment });
@@ -132,6 +139,10 @@ export function Decide({ run, task, ...reviewed }: TaskProps & Reviewed): View {
   );
 }
 
+/**
+ * The button that lands a run. `landed` counts the tasks on the run's branch, and `landedOn.tasks` counts those that the
+ * checked-out branch has already.
+ */
 export function Land({ run, landed, landedOn }: Schema<'Run'>): View {
   const land = async (_: string, { plan }: Fields): Promise<Schema<'LandedRun'>> => {
     if (plan === undefined) throw new Error('There is no plan to land.');
@@ -153,6 +164,10 @@ export function Land({ run, landed, landedOn }: Schema<'Run'>): View {
   );
 }
 
+/**
+ * Shows what landing would do. `plan` identifies this plan, and is submitted with the dialog, so that the server refuses to land
+ * if the plan has changed. It is null if there is nothing to land.
+ */
 function LandingPlan({ run }: { readonly run: string }): View {
   const found = useData(endpoint('/runs/{run}/landing', { run }));
   const show = ({ plan, branch, how, from, to, tasks, notes, unfinished }: Schema<'LandingPlan'>): View => {

@@ -34,7 +34,9 @@ const COLUMNS: readonly (readonly [Card['column'], string, Tone])[] = [
   ['done', 'Done', 'ok'],
 ];
 
-/** Shows the tasks of one run or, without `run`, of all runs and fleets. */
+/**
+ * Shows the tasks of one run or, without `run`, of all runs and fleets. If the URL names a `column`, only that column is shown.
+ */
 export function Board({ run, empty }: { readonly run?: string; readonly empty: Content }): View {
   const { column: only, q: search } = useQuery();
   const board = usePaged(endpoint('/board', { run, column: only, search }), {
@@ -79,6 +81,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
   );
 }
 
+/** Renders the card of a task, or of a ticket that has no task yet. With `withRun`, the card links to its run or fleet. */
 function drawCard(
   { run, fleet, agent, task, title, state, detail, since, ticket, pullRequest, landedOn }: Card,
   withRun: boolean,

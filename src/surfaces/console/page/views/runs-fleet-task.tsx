@@ -27,6 +27,11 @@ type Name = Schema<'FleetTaskName'>;
 
 const ROUTE = '/fleets/{fleet}/coding-agents/{agent}/tasks/{task}';
 
+/**
+ * In the URL, `sent` is the id of a reply or approval that was just sent, whose progress the page shows. In the response,
+ * `correlation` identifies the timeline of the task's latest call, and `local` names its run if that is in this server's
+ * repository.
+ */
 export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof Name>): View {
   const found = useLive(endpoint(ROUTE, name));
   const { title = name.task, state, correlation, local } = found.data ?? {};
@@ -60,6 +65,9 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
   );
 }
 
+/**
+ * The body of the page. `change` is the commit of the latest change, and `completion` says what shows that the work is complete.
+ */
 function drawTask(name: Name, task: Schema<'FleetTask'>): View {
   const { state, message, needsReview, change, text, branch, ticket, pullRequest } = task;
   const facts = {

@@ -66,6 +66,7 @@ export type TaskName = { readonly run: string; readonly task: string } | Schema<
 export const stateLabel = (state: string): string => LABELS[state]?.[0] ?? state;
 export const stateTone = (state: string): Tone => LABELS[state]?.[1] ?? 'busy';
 export const badge = (state: string): View => <Badge tone={stateTone(state)}>{stateLabel(state)}</Badge>;
+/** Formats a cost that is given in millionths of a USD. */
 export const formatCost = (micros: number | 'unknown'): string => (micros === 'unknown' ? micros : formatDollars(micros / 1e6));
 export const taskLink = (run: string, task: string): string => taskHref({ run, task });
 
@@ -84,6 +85,9 @@ export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
   return ticket !== null && <ExternalLink href={ticket.url}>Ticket {escapeInvisible(ticket.id)}</ExternalLink>;
 }
 
+/**
+ * A badge that says whether the checked-out branch contains all or some of the run's `landed` tasks. Nothing if it contains none.
+ */
 export function landingBadge({ landed, landedOn }: Pick<Schema<'Run'>, 'landed' | 'landedOn'>): Content {
   return (
     landedOn !== null && (
@@ -106,6 +110,7 @@ export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'
   );
 }
 
+/** A table with the result of each check. */
 export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }): View {
   const details = ({ passed, failed, findings, cause }: Verdict): string =>
     [

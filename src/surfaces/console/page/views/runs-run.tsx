@@ -46,6 +46,10 @@ const TABS = [
 ];
 const NO_TASKS = <Empty title="No tasks to show" />;
 
+/**
+ * The URL's query filters the tasks by `state`, by search text, and by `around`, which selects one task with its direct
+ * dependencies and dependents. With `state` or `around`, the default tab is the graph.
+ */
 export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const found = useLive(endpoint('/runs/{run}', { run }));
   const { data } = found;
@@ -115,6 +119,10 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   );
 }
 
+/**
+ * Shows how the run ended and the commands that continue it (`next`). The command `skein review` is replaced by a link to the
+ * held changes. Nothing is shown while the run works and holds no change.
+ */
 function NextStep({ run, data }: { readonly run: string; readonly data: Run }): View | null {
   const { phase, status, endedAt, states, next } = data;
   const held = states['held'] ?? 0;
@@ -141,6 +149,7 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
   );
 }
 
+/** The key figures at the top of the page. `columns` has the number of tasks in each column of the board. */
 function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
   const counter = (label: string, column: keyof Run['columns'], tone?: Tone): Stat => ({
     label,
@@ -148,6 +157,7 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
     href: link(path`/runs/${run}`, { column }),
     tone: columns[column] > 0 ? tone : undefined,
   });
+  // The note ("of 20") and the used share for a figure that may have a limit.
   const against = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
@@ -178,6 +188,7 @@ function TaskGraph({ run, filter }: TasksProps): View {
       tone: stateTone(state),
       href: taskLink(run, id),
     }));
+    // Here `needs` lists a task's dependencies by their positions in `items`.
     const edges = items.flatMap(({ id, needs }) => needs.map((at) => ({ from: items[at]!.id, to: id })));
     return (
       <Graph

@@ -55,7 +55,8 @@ const COLUMNS: readonly Column<Attempt>[] = [
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
   const found = useLive(endpoint('/runs/{run}/tasks/{task}', { run, task: id }));
   const { data } = found;
-  const name = data?.fleetTask ?? { run, task: id }; // reply through the fleet, if there is one, so that its budget applies
+  // If a fleet started this run, send replies to the fleet's task, so that the fleet's budget applies.
+  const name = data?.fleetTask ?? { run, task: id };
   const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
   const trail = [
     ['Runs', link('/runs')],
@@ -107,6 +108,10 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   );
 }
 
+/**
+ * Explains the task's state. `standing` says whether a landed task is verified and who approved it, and `next` says what the user
+ * can do about an unfinished task.
+ */
 function TaskStatusNotice({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
   const lines: Content[] =
     state === 'held'
@@ -156,6 +161,10 @@ function taskFacts(
   };
 }
 
+/**
+ * The result of an attempt: the rules that its change broke (`violations`), its check results, the failure text that the next
+ * attempt is given, and the agent's last message. Null if it has none of these.
+ */
 function renderVerdict({ attempt, verdicts, violations, failure, said }: Attempt): View | null {
   if (violations.length + verdicts.length === 0 && failure + said === '') return null;
   return (
@@ -180,9 +189,10 @@ function renderVerdict({ attempt, verdicts, violations, failure, said }: Attempt
   );
 }
 
+/** The tabs with the diff and the transcripts of one attempt. `change` is the attempt's commit, or null if it has none. */
 function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
   const { change, outcome, violations } = attempt;
-  // Fixed at first, so that the tab does not switch when the diff arrives.
+  // The default tab is chosen once, at the first render, so that it does not switch when the diff arrives.
   const [first] = useState(change === null ? 'transcript' : 'diff');
   const tabs = [
     { id: 'diff', label: 'Diff' },

@@ -22,6 +22,7 @@ import { Ansi } from '../components/ansi.tsx';
 /** How much of a tool's input or output is shown until the user expands it. */
 const TOOL_CHARS = 600;
 
+/** `which` identifies the attempt. With `isReviewer`, this shows the transcript of the agent that reviewed the change. */
 export function Transcript(props: {
   readonly which: { readonly run: string; readonly task: string; readonly attempt: number };
   readonly isReviewer: boolean;
@@ -37,6 +38,7 @@ export function Transcript(props: {
     },
   );
   const { data } = events;
+  // Whether the transcript has events before (`earlier`) or after (`next`) this page.
   const isPartial = data !== undefined && (data.earlier || data.next !== null);
   const log = ({ items }: Schema<'Transcript'>): View => (
     <div class={`code runs-log ${tail ? 'runs-tail' : ''}`} role="group" aria-label="Transcript" tabindex={0}>

@@ -4,7 +4,7 @@
 import { type Content, linkHere, navigate, Search, Select, useQuery, useState, type View, escapeInvisible } from '../ui.ts';
 import './search.css';
 
-/** The filters without a control of their own, which are shown as removable chips. */
+/** The filters that the user can add with "Add a filter", and their labels. */
 const FIELDS = {
   user: 'User',
   key: 'Key',
@@ -16,7 +16,9 @@ const FIELDS = {
   since: 'From',
   until: 'Until',
 } as const;
+/** The filters that are shown as removable chips while they are set. */
 const CHIPS = { ...FIELDS, fleet: 'Fleet', cause: 'Cause' } as const;
+/** The preset values of the `since` filter, for the Time menu. */
 const AGES = [
   ['', 'Any'],
   ['15m', 'Last 15 minutes'],
@@ -54,14 +56,16 @@ export function StateFilter(): View {
 
 interface FilterBarProps {
   readonly filter: LetterFilter;
-  /** Further controls. `shown` lists the filters that they display, which then get no chip. */
+  /** Further filter controls to show in the bar. */
   readonly children?: Content;
+  /** The names of the filters that the page already displays elsewhere. They get no chip. */
   readonly shown?: readonly string[];
   readonly actions?: Content;
 }
 
 export function FilterBar({ filter, children, shown = [], actions }: FilterBarProps): View {
   const [isAdding, setAdding] = useState(false);
+  // If `since` is unset or one of the presets, the Time menu shows it. A custom time is shown as a chip instead.
   const hasAge = AGES.some(([age]) => age === (filter.since ?? ''));
   const chips = (Object.keys(CHIPS) as (keyof typeof CHIPS)[]).filter(
     (name) => filter[name] !== undefined && !shown.includes(name) && !(name === 'since' && hasAge),
@@ -128,6 +132,7 @@ function isTime(name: string): boolean {
   return name === 'since' || name === 'until';
 }
 
+/** The text of a chip. An ISO time or epoch milliseconds in a time filter is shown as local time. */
 function formatValue(name: string, value: string): string {
   return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value)
     ? new Date(Number(value) || value).toLocaleString()

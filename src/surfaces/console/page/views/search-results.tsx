@@ -32,6 +32,7 @@ interface MessageTableProps {
 export function MessageTable({ paged, empty, showsFleet = false }: MessageTableProps): View {
   const rows = paged.data?.items ?? [];
   const hasErrors = rows.some(({ error }) => error !== null);
+  // Includes a column only if at least one row has content for it.
   const optional = (column: Column<Row>): Column<Row>[] => (rows.some((row) => column.cell(row) !== null) ? [column] : []);
   const columns: Column<Row>[] = [
     { title: 'Message', cell: messageCell },
@@ -59,6 +60,7 @@ export function userLink(fleet: string, user: string): string {
   return link(path`/fleets/${fleet}/user`, { user });
 }
 
+/** The message's type and its id. `name` is the id that the sender chose, which is preferred to the generated one. */
 function messageCell({ id, name, type }: Row): View {
   return (
     <span class="search-message">
@@ -78,6 +80,7 @@ function userCell({ fleet, user }: Row): View | null {
   );
 }
 
+/** Chips for the ordering key, the idempotency key and the attributes. Attributes beyond the first few are collapsed. */
 function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null {
   const chip = (name: string, value: string, filter: Readonly<Record<string, string>>): View => (
     <a class="search-chip" href={linkHere(filter)}>

@@ -25,6 +25,7 @@ import { notices, whyUnreachable } from './fleets-parts.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
 
+/** Shows the end user whom the URL names, or else a box for entering a user's id. */
 export function UserView({ params: { fleet }, query: { user = '' } }: ViewProps<'fleet'>): View {
   if (user !== '') return <User key={user} fleet={fleet} user={user} />;
   return (
@@ -42,6 +43,7 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
   const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet }), { pace: 'live' });
   const disabled = whyUnreachable(useLive(endpoint('/fleets/{fleet}', { fleet })).data);
   const [report, setReport] = useState<View | null>(null);
+  // Downloads the user's data as a file. `unreached` lists the places that could not be read.
   const exportData = async (): Promise<void> => {
     const data = await post('/fleets/{fleet}/users/export', { fleet }, { user });
     download(`${fleet}-user.json`, JSON.stringify(data, null, 2));
@@ -99,6 +101,10 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
   );
 }
 
+/**
+ * Shows how much was erased. `unreached` lists the places that may still hold the user's data, and `outOfReach` lists what
+ * erasure never covers, such as earlier backups.
+ */
 function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserResponse'> }): View {
   const { messages, memories, records, journaled, entries, unreached, outOfReach } = erasure;
   const outcome = messages + memories + records + journaled + entries === 0 ? 'Nothing was stored under this id' : 'Erased';
@@ -121,6 +127,7 @@ function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserRespon
   );
 }
 
+/** The breadcrumb links above the page's title. */
 function trailTo(fleet: string): [label: string, href: string][] {
   return [
     ['Fleets', link('/fleets')],
