@@ -7,7 +7,8 @@ import { watchedRepository } from './watched-repository.ts';
 it.skipIf(!hasGitea || !hasClaude)('with Gitea and Claude Code, one ticket becomes a merged pull request', async () => {
   await using machine = await isolatedMachine({
     files: {
-      'skein.yaml': `forge: gitea\nwatch: { people: [shop-maintainer], merge: true, seconds: 1 }\nchecks: [{ command: node price.js, kind: build }]\n`,
+      'skein.yaml': `forge: gitea\nwatch: { people: [shop-maintainer], merge: true, seconds: 1 }\nchecks: [{ command: node check.js, kind: build }]\n`,
+      'check.js': 'require("./price.js");\n', // a change to the file that a check runs would be held for review
       'price.js': 'const price = 1;\n',
     },
   });
