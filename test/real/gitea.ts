@@ -24,6 +24,17 @@ net.createServer((inner) => {
   inner.pipe(outer).pipe(inner);
 }).listen(Number(process.argv[2]), '127.0.0.1', () => net.connect(process.argv[1]).end());`;
 
+/**
+ * Replaces the hooks that Gitea gives each repository, which start Gitea's large binary three times for every push. It leaves out the
+ * starts that do nothing: those for Gitea's internal pushes, and `update`, which only guards refs/pull.
+ */
+const HOOK = `#!/bin/sh
+name=\${0##*/}
+[ "$GITEA_INTERNAL_PUSH" = true ] && exit 0
+[ "$name" = update ] && [ "\${1#refs/pull/}" = "$1" ] && exit 0
+exec gitea hook --config "\${0%/*}/../app.ini" "$name" "$@"
+`;
+
 export interface GiteaUser {
   readonly name: string;
   /** Has only the scopes that Skein documents. */
@@ -153,8 +164,12 @@ export async function startGitea(settings = ''): Promise<Gitea> {
   const url = `http://127.0.0.1:${port}`;
   const config = join(top, 'app.ini');
   mkdirSync(join(top, 'data'));
+  mkdirSync(join(top, 'hooks'));
+  for (const name of ['pre-receive', 'update', 'post-receive', 'proc-receive'])
+    writeFileSync(join(top, 'hooks', name), HOOK, { mode: 0o755 });
   writeFileSync(config, `${configuration(top, port)}\n${settings}\n`);
-  const env = { PATH: process.env.PATH, HOME: top, USER: userInfo().username, GITEA_WORK_DIR: top };
+  // GOGC trades memory for CPU time, in the server and in its hooks.
+  const env = { PATH: process.env.PATH, HOME: top, USER: userInfo().username, GITEA_WORK_DIR: top, GOGC: '400' };
   // The shell ends Gitea when its stdin closes, so it cannot outlive the test.
   const script = 'exec 3<&0; gitea web --config "$1" > "$2" 2>&1 & pid=$!; (read -r _ <&3; kill -9 $pid) & wait $pid';
   const server = spawn('sh', ['-c', script, 'sh', config, join(top, 'log')], { env, stdio: ['pipe', 'ignore', 'ignore'] });
@@ -270,6 +285,9 @@ ISSUE_INDEXER_TYPE = db
 TYPE = channel
 [git.config]
 core.fsync = none
+core.hooksPath = ${top}/hooks
+receive.autogc = false
+maintenance.auto = false
 [log]
 LEVEL = Warn`;
 }
