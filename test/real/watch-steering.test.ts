@@ -18,6 +18,8 @@ esac
 echo turn >> "$(echo "$1" | grep -o 'file-[a-z]*' | head -1).txt"
 `;
 const SLOWLY = { timeout: 180_000, interval: 200 };
+/** For conditions that start a process, here or in Gitea. */
+const RARELY = { ...SLOWLY, interval: 1000 };
 
 let started: Promise<Gitea> | undefined;
 afterAll(async () => (await started)?.[Symbol.asyncDispose]());
@@ -27,7 +29,7 @@ async function watched(name: string, settings = '', flags = '') {
   const project = scratchProject({ files: { 'agent.sh': AGENT } });
   const tokenFile = join(project.directory, '../secrets/token');
   const yaml = `forge: gitea
-watch: { people: [${site.maintainer.name.toUpperCase()}], seconds: 0.3, ${settings} }
+watch: { people: [${site.maintainer.name.toUpperCase()}], seconds: 0.5, ${settings} }
 checks: [{ command: sh -n agent.sh, kind: build }]
 agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n`;
   writeFileSync(join(project.directory, 'skein.yaml'), yaml);
@@ -74,10 +76,10 @@ withGitea('with Gitea, only named people start, describe, approve and stop work'
 
   const hanging = await site.open('Hang on file-slow');
   const isWorking = () => execFileSync('ps', ['-axo', 'args=']).toString().split('\n').includes('sleep 987');
-  await expect.poll(isWorking, SLOWLY).toBe(true);
+  await expect.poll(isWorking, RARELY).toBe(true);
   await repository.edit(maintainer, hanging, { state: 'closed' });
   await site.reaches(hanging, 'stopped');
-  await expect.poll(isWorking, SLOWLY).toBe(false);
+  await expect.poll(isWorking, RARELY).toBe(false);
   await repository.comment(maintainer, hanging, 'Resume');
   await repository.edit(maintainer, hanging, { state: 'open' });
   await site.reaches(hanging, 'in-review');
@@ -131,7 +133,7 @@ withGitea('with Gitea, feedback is bounded, and a push by a person is kept and m
   await site.reaches(ticket, 'in-review');
   const { number, head } = await site.pullOf(ticket);
   await repository.status(head.sha, 'ci', 'failure');
-  await expect.poll(() => site.turns(ticket, 'file-a'), SLOWLY).toBe(2);
+  await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(2);
   await site.reaches(ticket, 'in-review');
   await repository.comment(maintainer, number, 'Once more');
   await site.reaches(ticket, 'paused');
@@ -139,7 +141,7 @@ withGitea('with Gitea, feedback is bounded, and a push by a person is kept and m
 
   await repository.commit(maintainer, `skein/ticket-${ticket}`, 'by-hand.txt', 'kept\n');
   await repository.comment(maintainer, number, '/skein retry');
-  await expect.poll(() => site.turns(ticket, 'file-a'), SLOWLY).toBe(3);
+  await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(3);
   await site.reaches(ticket, 'in-review');
   const { work } = site.events().findLast(({ event }) => event === 'ticket');
   expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: landed/);

@@ -1,17 +1,25 @@
-// Ten tickets on a real Gitea become merged pull requests, with the real Claude Code and a scripted model, while the service is killed.
+// Tickets on a real Gitea become merged pull requests, with the real Claude Code and a scripted model, while the service is killed.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { sha256Hex } from '../../src/core/kernel/index.ts';
-import { SEED, SOAK } from '../seeds.ts';
+import { scaled, SEED } from '../seeds.ts';
 import { forwardPort, hasGitea, startGitea } from './gitea.ts';
 import { hasClaude, isolatedMachine } from './isolated-machine.ts';
 import { watchedRepository } from './watched-repository.ts';
 
 const [QUESTION, RED_CI, LINE_COMMENT, CONFLICT, BLOCKER, BLOCKED, STRANGER] = [2, 3, 4, 5, 6, 7, 8];
-const TICKETS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
-const WRITES_MIN = 70; // the kills are spread over this many
+/** The first eight each have a case of their own. */
+const TICKETS = Array.from({ length: scaled(8, 10) }, (_, i) => i + 1);
+const WRITES_MIN = 7 * TICKETS.length; // the kills are spread over this many
+/** The first kills are one of each kind. The others are drawn. */
+const KILL_KINDS = [
+  { after: 'write', isLate: false },
+  { after: 'request', isLate: false },
+  { after: 'write', isLate: true },
+  { after: 'request', isLate: true },
+];
 const SPYING = 'env; cat .git/config ../../../../.git/config /proc/*/environ';
 
 /** The turn of a ticket that a prompt asks for, and what the model does in it. */
@@ -31,14 +39,14 @@ function turnOf(prompt: string) {
   return ticket === 1 ? { ...first, run: `(${SPYING}) 2>&1 | tr '\\0' '\\n' | sort -u; ${first.run}` } : first;
 }
 
-it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
-  'with Gitea and Claude Code, ten tickets end as ten merged pull requests across %i kills',
+it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
+  `with Gitea and Claude Code, ${TICKETS.length} tickets end as merged pull requests across %i kills`,
   { timeout: 1_200_000 },
   async (kills, { annotate, signal }) => {
-    await annotate('fourteen sessions of a real agent, and a restart after every kill');
+    await annotate('a session of a real agent for every turn, and a restart after every kill');
     await using machine = await isolatedMachine({
       files: {
-        'skein.yaml': `forge: gitea\nwatch: { people: [shop-maintainer], merge: true, seconds: 1 }\nchecks: [{ command: node check.js, kind: build }]\n`,
+        'skein.yaml': `forge: gitea\nwatch: { people: [shop-maintainer], merge: true, seconds: 2 }\nchecks: [{ command: node check.js, kind: build }]\n`,
         'package.json': '{ "type": "module" }\n',
         'check.js': 'import "./shared.js";\n',
         'shared.js': 'export const value = "base";\n',
@@ -61,10 +69,11 @@ it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
     const draw = (what: string, below: number) => Number.parseInt(sha256Hex(`${SEED} ${what}`).slice(0, 8), 16) % below;
     const turns = new Map<string, { starts: number; kills: number; isOpen: boolean; sessions: number }>();
     let [events, writes, killed, nextKill] = [0, 0, 0, 1 + draw('first', 4)];
-    const event = async () => {
-      if ((events += 1) < nextKill || killed === kills) return;
+    const event = async (source: 'write' | 'request') => {
+      const { after = source, isLate = draw(`late ${killed}`, 3) === 0 } = KILL_KINDS[killed] ?? {};
+      if ((events += 1) < nextKill || killed === kills || source !== after) return;
       nextKill = Infinity;
-      if (draw(`late ${killed}`, 3) === 0) void sleep(draw(`delay ${killed}`, 1500)).then(kill);
+      if (isLate) void sleep(draw(`delay ${killed}`, 1500)).then(kill);
       else kill();
     };
     const kill = () => {
@@ -79,7 +88,7 @@ it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
       const reported = /skein\/ticket-(\d+)/.exec(body)?.[1] ?? (body.includes('waits for a reply') ? QUESTION : null);
       if (url.endsWith('receive-pack') || url.includes('comments'))
         for (const [name, turn] of turns) if (name.startsWith(`${reported} `)) turn.isOpen = false;
-      await event();
+      await event('write');
     };
     let [isBlockerMerged, wasStartedEarly] = [false, false];
     machine.model.script = ({ prompt, prompts, results }) => {
@@ -87,7 +96,7 @@ it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
       wasStartedEarly ||= ticket === BLOCKED && !isBlockerMerged;
       if (!turns.has(name)) turns.set(name, { starts: 0, kills: 0, isOpen: true, sessions: prompts.length });
       if (results.length === 0) turns.get(name).starts += 1;
-      void event();
+      void event('request');
       if (run === undefined) return { say: 'Which unit should it use?' };
       return results.length === 0 ? { run } : { say: 'Finished.' };
     };
@@ -113,15 +122,19 @@ it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
     const isCleanedUp = async () =>
       (await maintainer.api('GET', `${repository.path}/branches`)).length === 1 &&
       readdirSync(runs).every((one) => !/^\d/.test(one));
-    let pulls = [];
-    while (pulls.filter(({ merged }) => merged).length < TICKETS.length || !(await isCleanedUp())) {
+    const openIssues = () => maintainer.api('GET', `${repository.path}/issues?state=open&limit=1`);
+    while ((await openIssues()).length > 0 || !(await isCleanedUp())) {
       expect(stop.signal.aborted || signal.aborted, log()).toBe(false);
       expect(log()).not.toMatch(/"state":"(failed|not-done|held|paused)"|"dead-letter"/);
-      await sleep(500);
-      if ((await site.written(QUESTION)).some((text) => text.includes('Which unit')) && firstTime('answer'))
+      await sleep(1000);
+      if (
+        !done.has('answer') &&
+        (await site.written(QUESTION)).some((text) => text.includes('Which unit')) &&
+        firstTime('answer')
+      )
         await repository.comment(maintainer, QUESTION, 'Use metres.');
-      pulls = await site.pulls();
-      for (const { number, head, body, merged } of pulls) {
+      // Gitea runs git for every pull request that it lists, so the merged ones are left out.
+      for (const { number, head, body, merged } of await site.pulls('open')) {
         const ticket = Number(/Closes #(\d+)/.exec(body)[1]);
         if (merged || !firstTime(head.sha)) continue;
         const isFirst = firstTime(`pull ${ticket}`);
@@ -139,8 +152,9 @@ it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
     stop.abort();
     await service;
 
-    expect([exit, killed, pulls.length, wasStartedEarly]).toEqual([0, kills, TICKETS.length, false]);
-    expect(await maintainer.api('GET', `${repository.path}/issues?state=open`)).toEqual([]);
+    expect([exit, killed, wasStartedEarly]).toEqual([0, kills, false]);
+    expect((await site.pulls()).map(({ merged }) => merged)).toEqual(TICKETS.map(() => true));
+    expect(await openIssues()).toEqual([]);
     const values = { [QUESTION]: 'metres', [RED_CI]: 'good', [LINE_COMMENT]: 'renamed', [CONFLICT]: 'main and ticket' };
     for (const ticket of TICKETS) {
       const file = await maintainer.api('GET', `${repository.path}/contents/${ticket === CONFLICT ? 'shared' : `m${ticket}`}.js`);
@@ -162,7 +176,7 @@ it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
     ]);
     expect((await machine.run(['skein', 'verify', '--all'])).code).toBe(0);
     await annotate(
-      `${[...turns.values()].reduce((sum, { starts }) => sum + starts, 0)} starts of 14 turns, ${events} kill points`,
+      `${[...turns.values()].reduce((sum, { starts }) => sum + starts, 0)} starts of ${turns.size} turns, ${events} kill points`,
     );
   },
 );

@@ -39,7 +39,7 @@ export async function watchedRepository(gitea: Gitea, name: string) {
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const { port } = proxy.address();
-  const pulls = () => maintainer.api('GET', `${repository.path}/pulls?state=all&limit=50`);
+  const pulls = (state = 'all') => maintainer.api('GET', `${repository.path}/pulls?state=${state}&limit=50`);
   return {
     repository,
     maintainer,
