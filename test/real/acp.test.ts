@@ -1,5 +1,5 @@
 /** Real ACP agents in whole runs, against the scripted model. The assertions are on the tool results that the model received. */
-import { describe, expect, it } from 'vitest';
+import { describe, it } from 'vitest';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, TOKENS } from './scripted-model.ts';
 import { scaled, SOAK } from '../seeds.ts';
@@ -24,15 +24,16 @@ async function run(machine: IsolatedMachine, command: string, ...flags: string[]
     `acp:${command}`,
     ...flags,
   ]);
-  const logs = JSON.parse((await machine.run(['skein', 'logs'])).stdout);
-  return { code, summary: JSON.parse(stdout), events: logs.attempts.at(-1).events };
+  return { code, summary: JSON.parse(stdout) };
 }
+const lastEvents = async (machine: IsolatedMachine) =>
+  JSON.parse((await machine.run(['skein', 'logs'])).stdout).attempts.at(-1).events;
 
 /** The second real ACP agent is slow to start, so only the soak runs it. */
 const isRun = (command: string) => SOAK || command === 'gemini --acp';
 
-describe.skipIf(!hasRealAgents)('ACP (needs the real agent programs)', { timeout: 300_000 }, () => {
-  it.each(
+describe.skipIf(!hasRealAgents).concurrent('ACP (needs the real agent programs)', { timeout: 300_000 }, () => {
+  it.for(
     (
       [
         // Gemini counts four answers in each attempt; OpenCode prices them at 3 and 15 USD for a million tokens.
@@ -40,36 +41,41 @@ describe.skipIf(!hasRealAgents)('ACP (needs the real agent programs)', { timeout
         ['opencode acp', 0, { cost: 8 * (3 * TOKENS.input + 15 * TOKENS.output) }],
       ] as const
     ).filter(([command]) => isRun(command)),
-  )('`%s` edits, runs the tests, resumes its session on a retry and reports its usage', async (command, uid, used) => {
-    await using machine = await isolatedMachine({ uid, files: FILES });
-    machine.model.script = (request) => edit(request.prompts.length > 1 ? 'a + b' : 'a * b')(request);
-    const { code, summary, events } = await run(machine, command, '--max-attempts', '2');
-    expect([code, summary.landed], JSON.stringify(events)).toEqual([0, 1]);
-    const { results, prompts } = machine.model.requests.at(-1)!;
-    expect([prompts.length, results]).toEqual([
-      2,
-      [expect.stringContaining('a * b'), expect.any(String), expect.stringContaining('SUM_IS_5')],
-    ]);
-    expect(summary.used).toMatchObject([used]);
-    expect(events.filter(({ type }) => type !== 'stderr')).toMatchObject([
-      { type: 'start' },
-      ...['read', 'edit'].flatMap((tool) => [
-        { type: 'tool-call', tool },
-        { type: 'tool-result', tool, ok: true },
-      ]),
-      { type: 'tool-call', tool: 'execute', text: expect.stringContaining('node check.js') },
-      { type: 'tool-result', ok: true, text: expect.stringContaining('SUM_IS_5') },
-      { type: 'message', text: 'Finished.' },
-      { type: 'end', ok: true },
-    ]);
-  });
+  )(
+    '`%s` edits, runs the tests, resumes its session on a retry and reports its usage',
+    async ([command, uid, used], { expect }) => {
+      await using machine = await isolatedMachine({ uid, files: FILES });
+      machine.model.script = (request) => edit(request.prompts.length > 1 ? 'a + b' : 'a * b')(request);
+      const { code, summary } = await run(machine, command, '--max-attempts', '2');
+      const events = await lastEvents(machine);
+      expect([code, summary.landed], JSON.stringify(events)).toEqual([0, 1]);
+      const { results, prompts } = machine.model.requests.at(-1)!;
+      expect([prompts.length, results]).toEqual([
+        2,
+        [expect.stringContaining('a * b'), expect.any(String), expect.stringContaining('SUM_IS_5')],
+      ]);
+      expect(summary.used).toMatchObject([used]);
+      expect(events.filter(({ type }) => type !== 'stderr')).toMatchObject([
+        { type: 'start' },
+        ...['read', 'edit'].flatMap((tool) => [
+          { type: 'tool-call', tool },
+          { type: 'tool-result', tool, ok: true },
+        ]),
+        { type: 'tool-call', tool: 'execute', text: expect.stringContaining('node check.js') },
+        { type: 'tool-result', ok: true, text: expect.stringContaining('SUM_IS_5') },
+        { type: 'message', text: 'Finished.' },
+        { type: 'end', ok: true },
+      ]);
+    },
+  );
 
-  it.each(['gemini --acp', 'opencode acp'].filter(isRun))(
+  it.for(['gemini --acp', 'opencode acp'].filter(isRun))(
     '`%s` may edit but is denied the shell without the full sandbox',
-    async (command) => {
+    async (command, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
       machine.model.script = edit('a + b');
-      const { code, events } = await run(machine, command, '--no-sandbox');
+      const { code } = await run(machine, command, '--no-sandbox');
+      const events = await lastEvents(machine);
       expect(code, JSON.stringify(events)).toBe(0);
       expect(machine.model.requests.flatMap(({ results }) => results).join()).not.toContain('SUM_IS_5');
       expect(events).toContainEqual(
@@ -78,14 +84,14 @@ describe.skipIf(!hasRealAgents)('ACP (needs the real agent programs)', { timeout
     },
   );
 
-  it.each(
+  it.for(
     (
       [
         ['opencode acp', 'login', 4, 'invalid x-api-key'],
         ['gemini --acp', 'quota', 3, 'exhausted your daily quota'],
       ] as const
     ).slice(0, scaled(1, 2)),
-  )('`%s` stops the run when the provider refuses for %s', async (command, refuse, exit, message) => {
+  )('`%s` stops the run when the provider refuses for %s', async ([command, refuse, exit, message], { expect }) => {
     await using machine = await isolatedMachine({ files: FILES });
     machine.model.script = () => ({ refuse });
     const { code, summary } = await run(machine, command);

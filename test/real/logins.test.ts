@@ -22,7 +22,7 @@ const pathOf = (machine: IsolatedMachine, account: Account) => join(machine.home
 const slowly = () => setTimeout(2000);
 
 describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (needs root and the agent programs)', () => {
-  it.for(scaled(['claude', 'codex'] as const, ['claude', 'codex', 'pi'] as const) as (keyof typeof OWN_SESSION)[])(
+  it.concurrent.for(scaled(['claude', 'codex'] as const, ['claude', 'codex', 'pi'] as const) as (keyof typeof OWN_SESSION)[])(
     'parallel agents of %s refresh an expired login once, and the user can refresh it again',
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, logins: { [name]: EXPIRED } });
