@@ -130,6 +130,12 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       const { code, output } = await run(machine, name, '--no-sandbox');
       expect(code, output).toBe(0);
       expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|declined|unavailable/i);
+      if (!['claude', 'gemini', 'opencode'].includes(name)) return;
+      const [{ events }] = (await skein(machine, 'logs')).summary.attempts;
+      expect(
+        events.filter(({ type }) => type === 'denial'),
+        JSON.stringify(events),
+      ).toMatchObject([{ tool: expect.stringMatching(/bash|shell/i) }]);
     },
   );
 

@@ -20,7 +20,8 @@ function repository() {
   const top = mkdtempSync('/var/tmp/skein-logs-');
   onTestFinished(() => rmSync(top, { recursive: true, force: true, maxRetries: 10 }));
   const cwd = join(top, 'repository');
-  const env = { PATH: process.env.PATH, HOME: top, XDG_CACHE_HOME: join(top, 'cache'), MY_TOKEN: 'dummy-secret-value' };
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
+  const env = { PATH, NODE_COMPILE_CACHE, HOME: top, XDG_CACHE_HOME: join(top, 'cache'), MY_TOKEN: 'dummy-secret-value' };
   mkdirSync(cwd);
   writeFileSync(join(top, '.gitconfig'), '[user]\nname = Test\nemail = test@example.invalid\n');
   writeFileSync(join(cwd, 'tasks.md'), '- [ ] Write a.txt (id: a)\n');
@@ -95,10 +96,10 @@ describe('the transcript of a script', { timeout: 300_000 }, () => {
 describe.skipIf(!hasRealAgents)('transcripts (needs the real agent programs)', { timeout: 300_000 }, () => {
   const steps = inOrder({ read: 'a.txt' }, { write: 'a.txt', content: 'new\n' }, { run: 'node -p 6*7' });
 
-  async function eventsOf(agent: string, ...flags: string[]) {
+  async function eventsOf(agent: string) {
     await using machine = await isolatedMachine({ uid: NOBODY, files: { 'a.txt': 'old\n', 'tasks.md': '- [ ] Edit a.txt\n' } });
     machine.model.script = steps;
-    await machine.run(['skein', 'run', 'tasks.md', '--check', 'true', '--max-attempts', '1', '--agent', agent, ...flags]);
+    await machine.run(['skein', 'run', 'tasks.md', '--check', 'true', '--max-attempts', '1', '--agent', agent]);
     return JSON.parse((await machine.run(['skein', 'logs'])).stdout).attempts[0].events;
   }
 
@@ -117,17 +118,6 @@ describe.skipIf(!hasRealAgents)('transcripts (needs the real agent programs)', {
         { type: 'message', text: 'Finished.' },
         { type: 'end', ok: true },
       ]);
-    },
-  );
-
-  it.each(scaled(['claude'], ['claude', 'gemini', 'opencode']))(
-    'show that %s is denied the shell without the full sandbox',
-    async (agent) => {
-      const events = await eventsOf(agent, '--no-sandbox');
-      expect(
-        events.filter(({ type }) => type === 'denial'),
-        JSON.stringify(events),
-      ).toMatchObject([{ tool: expect.stringMatching(/bash|shell/i) }]);
     },
   );
 });
