@@ -284,7 +284,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       if (restarts.length >= RESTARTS_MAX) break;
       restarts.push(now);
       try {
-        // oxlint-disable-next-line no-await-in-loop -- one warden at a time
+        // oxlint-disable-next-line no-await-in-loop -- one supervisor at a time
         live = await launch();
         options.onRestart?.(live.cleaned);
         return;
@@ -298,7 +298,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
 
   for (let start = 1; live === null; start++) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one warden at a time
+      // oxlint-disable-next-line no-await-in-loop -- one supervisor at a time
       live = await launch();
     } catch (cause) {
       if (start >= STARTS_MAX) throw cause;

@@ -38,8 +38,8 @@ export function relocated(argv: readonly string[]): readonly string[] {
   const [path, root, program] = LEGACY_PROGRAM_PATH.exec(argv[at] ?? '') ?? [];
   if (path === undefined) return argv;
   // If the path is in another installation of Skein and still exists, keep it. If it is in this installation
-  // (`SKEIN_CODE_PATHS[0]`), an existing file is only left over from an earlier build, so replace the path.
-  if (root !== SKEIN_CODE_PATHS[0] && existsSync(path)) return argv;
+  // (`OWN_CODE_PATHS[0]`), an existing file is only left over from an earlier build, so replace the path.
+  if (root !== OWN_CODE_PATHS[0] && existsSync(path)) return argv;
   const currentPath = join(dirname(HERE), '..', `${program}${extname(HERE)}`);
   if (!existsSync(currentPath)) return argv;
   return [process.execPath, ...(currentPath.endsWith('.ts') ? SOURCE_FLAGS : []), currentPath, ...argv.slice(at + 1)];
