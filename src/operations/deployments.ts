@@ -59,7 +59,7 @@ export class Deployments {
   readonly location: Location;
   readonly #home: string;
   readonly #resources = new Resources();
-  readonly #running = new Map<string, FleetConnection>();
+  readonly #localConnections = new Map<string, FleetConnection>();
   readonly #lookups = new Map<string, Promise<FleetConnection | null>>();
 
   constructor(location: Location & { readonly home: string }) {
@@ -108,10 +108,10 @@ export class Deployments {
    * other visits.
    */
   async visit(visit: (deployment: Deployment) => Promise<void>, onError: (place: string, error: unknown) => void): Promise<void> {
-    const failed = (error: unknown): never[] => (onError('the cluster', error), []);
-    const fleets = await this.clusterFleets().catch(failed);
+    const reportClusterError = (error: unknown): never[] => (onError('the cluster', error), []);
+    const fleets = await this.clusterFleets().catch(reportClusterError);
     await Promise.all([
-      ...fleets.map((name) => this.forFleet(name).then(visit).catch(failed)),
+      ...fleets.map((name) => this.forFleet(name).then(visit).catch(reportClusterError)),
       visit(this.directory(fleets)).catch((error: unknown) => onError(this.#home, error)),
     ]);
   }
@@ -121,14 +121,14 @@ export class Deployments {
    * stopped.
    */
   async running(name: string): Promise<FleetConnection> {
-    const missing = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
-    if (!/^[a-z0-9-]{1,100}$/.test(name)) throw missing();
-    const here = await this.#lookUp(name);
-    if (here !== null) return here;
+    const notFoundError = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
+    if (!/^[a-z0-9-]{1,100}$/.test(name)) throw notFoundError();
+    const localConnection = await this.#lookUp(name);
+    if (localConnection !== null) return localConnection;
     const [address, fleets] = await Promise.all([this.#clusterAddress(name), import('../features/fleet/index.ts')]);
     if (address !== null)
       return (await this.#resources.get(`nodes ${name}`, () => fleets.connectToNodes(address, 0, RECONNECT_MS))).connection;
-    if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw missing();
+    if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw notFoundError();
     return this.#connectLocally(name, RESTART_MS);
   }
 
@@ -154,8 +154,9 @@ export class Deployments {
   async #connectLocally(name: string, waitMs: number): Promise<FleetConnection> {
     const { connectInHome } = await import('../features/fleet/client/connection.ts');
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
-    if (JSON.stringify(this.#running.get(name)?.fleet) !== JSON.stringify(found.fleet)) this.#running.set(name, found);
-    return this.#running.get(name)!;
+    if (JSON.stringify(this.#localConnections.get(name)?.fleet) !== JSON.stringify(found.fleet))
+      this.#localConnections.set(name, found);
+    return this.#localConnections.get(name)!;
   }
 
   async #clusterAddress(wanted: string | undefined): Promise<ConnectClusterOptions | null> {

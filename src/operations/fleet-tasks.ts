@@ -101,13 +101,13 @@ export class FleetTaskReader {
   }
 
   async #summarise<T>({ source }: StoredFleet, agent: string, summarise: (state: never, key: string) => T): Promise<T[]> {
-    const [known, now] = [this.#summaries.get(agent), new Map<string, T>()];
+    const [cached, current] = [this.#summaries.get(agent), new Map<string, T>()];
     const read = async (state: AgentState): Promise<T> =>
       summarise((await state.load()) as never, typeof state.key === 'string' ? state.key : '');
     for (const state of await listStates(source, agent))
-      now.set(state.version, (known?.get(state.version) as T | undefined) ?? (await read(state)));
-    this.#summaries.set(agent, now);
-    return [...now.values()];
+      current.set(state.version, (cached?.get(state.version) as T | undefined) ?? (await read(state)));
+    this.#summaries.set(agent, current);
+    return [...current.values()];
   }
 }
 
@@ -134,13 +134,13 @@ function codingAgents({ outline }: StoredFleet): string[] {
 function summariseTask({ call, verdict, runId, change }: TaskState, key: string): TaskSummary {
   const { state = 'working', message = '', run = '', version = null } = verdict ?? {};
   const { task = key, title = task } = call?.terms ?? {};
-  const about = change && {
+  const changeSummary = change && {
     commit: change.commit,
     attempt: change.attempt,
     filesTotal: change.filesTotal,
     reasons: change.reasons,
   };
-  return { task, title, state, message, at: call?.at ?? 0, run, runId, version, change: about ?? null };
+  return { task, title, state, message, at: call?.at ?? 0, run, runId, version, change: changeSummary ?? null };
 }
 
 function summariseTicket({ card, pull, stoppedAt, mergedAt }: TicketState, id: string): TicketSummary {

@@ -16,9 +16,9 @@ export function liftCommand({ id, scope, level, there }: Pick<HaltRow, 'id' | 's
   if (liftedBy === null) return '';
   // Nobody ordered this halt; the lease from the followed machine is missing.
   if (!id.startsWith('halt/')) return 'skein lease follow PLACE';
-  const ends =
+  const command =
     liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
-  return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
+  return there === undefined ? command : `${command}, on the machine whose halts this one follows`;
 }
 
 /**

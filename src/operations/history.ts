@@ -114,8 +114,8 @@ export async function proveHistory(
   period: Period = { since: -Infinity, until: Infinity },
 ): Promise<MessageProof> {
   const { proveShard } = await import('../features/fleet/inspect/proof-shard.ts');
-  const sent = deployment.home === null ? null : await proveShard(deployment.home, storedName(id), period);
-  if (sent !== null) return sent;
+  const shardProof = deployment.home === null ? null : await proveShard(deployment.home, storedName(id), period);
+  if (shardProof !== null) return shardProof;
   if (Object.values(period).some(Number.isFinite))
     throw new SkeinError('not-found', `"${id}" is not the ledger of a shard that sent a message in this period`);
   const { proveMessage } = await import('../features/fleet/inspect/proof.ts');

@@ -116,13 +116,13 @@ export async function planLetters(letters: readonly SelectedLetter[]): Promise<L
 
 function findCause(place: string, { store, letter, message }: Omit<SelectedLetter, 'cause'>): Cause {
   const { agent, user, key, name, idempotencyKey } = message;
-  const own = [user, key, name, idempotencyKey];
+  const variableValues = [user, key, name, idempotencyKey];
   const parts = {
     place,
     agent,
-    step: message.step && errorPattern(message.step, own),
+    step: message.step && errorPattern(message.step, variableValues),
     errorClass: message.errorClass ?? letter.reason,
-    pattern: errorPattern(message.error ?? '', own),
+    pattern: errorPattern(message.error ?? '', variableValues),
   };
   return { id: sha256Hex(JSON.stringify(parts)).slice(0, 12), fleet: store.fleet, ...parts };
 }

@@ -9,7 +9,7 @@ import { searchMessages } from './message-search.ts';
 
 /** The most messages that one plan lists. */
 const PLAN_MAX = 100_000;
-const AT_ONCE = 16;
+const CONCURRENT_CANCELS = 16;
 
 export interface CancelPlan {
   /** The message ids, newest first, so that cancelling a message does not start the next one with the same ordering key. */
@@ -59,19 +59,19 @@ export async function cancelMessages(
     gone: [],
     failed: [],
   };
-  let stopped: SkeinError | null = null;
+  let fleetStoppedError: SkeinError | null = null;
   const queue = new Set(ids).values();
-  const work = async (): Promise<void> => {
+  const cancelQueued = async (): Promise<void> => {
     for (const id of queue)
       try {
-        if (stopped !== null) throw stopped;
+        if (fleetStoppedError !== null) throw fleetStoppedError;
         const wasOpen = await fleet.request({ op: 'cancel', id, ...(person !== undefined && { person }) }); // oxlint-disable-line no-await-in-loop -- bounded concurrency
         result[wasOpen === true ? 'cancelled' : 'gone'].push(id);
       } catch (error) {
-        if (error instanceof SkeinError && ['not-running', 'closed'].includes(error.code)) stopped = error;
+        if (error instanceof SkeinError && ['not-running', 'closed'].includes(error.code)) fleetStoppedError = error;
         result.failed.push({ id, error: errorMessage(error) });
       }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  await Promise.all(Array.from({ length: CONCURRENT_CANCELS }, cancelQueued));
   return result;
 }

@@ -65,7 +65,11 @@ async function withTemporaryFile<T>(use: (file: string) => Promise<T>): Promise<
 }
 
 /** Calls `use` with a client for the object at `url`, and turns any failure into a `ProblemError`. */
-async function withClient<T>(url: string, done: 'read' | 'written', use: (connection: Connection) => Promise<T>): Promise<T> {
+async function withClient<T>(
+  url: string,
+  errorVerb: 'read' | 'written',
+  use: (connection: Connection) => Promise<T>,
+): Promise<T> {
   const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
   if (Bucket === undefined || Key === undefined) throw failure('usage', `${url} does not name an object`, 'use s3://BUCKET/KEY');
   const [base, { Upload }] = await Promise.all([import('@aws-sdk/client-s3'), import('@aws-sdk/lib-storage')]).catch(() => {
@@ -82,7 +86,7 @@ async function withClient<T>(url: string, done: 'read' | 'written', use: (connec
     if ((error as Error).name === 'PreconditionFailed') throw failure('refused', `${url} already exists`, 'choose another key');
     throw failure(
       'missing',
-      `${url} cannot be ${done}: ${errorMessage(error)}`,
+      `${url} cannot be ${errorVerb}: ${errorMessage(error)}`,
       'check the URL and the AWS_ environment variables',
     );
   } finally {

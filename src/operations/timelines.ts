@@ -24,8 +24,9 @@ export interface ExplainedTimeline {
  */
 export async function explainTimeline(deployment: Deployment, name: string, id: string): Promise<ExplainedTimeline> {
   const timeline = await readTimeline(deployment, name, id).catch(async (error: unknown) => {
-    const queued = error instanceof SkeinError && error.code === 'not-found' ? await findBacklogged(deployment, name, id) : null;
-    throw queued === null ? error : new SkeinError('not-found', queued);
+    const backlogExplanation =
+      error instanceof SkeinError && error.code === 'not-found' ? await findBacklogged(deployment, name, id) : null;
+    throw backlogExplanation === null ? error : new SkeinError('not-found', backlogExplanation);
   });
   if (timeline.history.open.length === 0) return { ...timeline, waits: [], notes: [] };
   const { explainWaits } = await import('../features/fleet/inspect/waits.ts');

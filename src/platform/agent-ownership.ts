@@ -6,7 +6,7 @@
  * proof. Between the two steps, the actors transfer the agent's state themselves:
  *
  *   a.release(agent) ──▶ left ──▶ a's actors send the state to b's ──▶ b.adopt(agent, left)
- *         │ a answers `moved`, and senders keep their messages               │ senders deliver them to b
+ *         │ a answers `conflict`, and senders keep their messages               │ senders deliver them to b
  *
  * `host.say` sends a message to the local host, and `host.ask` queries one of its actors.
  */
@@ -35,7 +35,7 @@ export class AgentOwnership {
   async adopt(agent: string, left: Left | null): Promise<void> {
     checkArgument('adopt', 'agent', agent, anAgent);
     const { address } = this.#host;
-    const found = await this.#find(agent);
+    const found = await this.#findPlacement(agent);
     const epoch = found?.epoch ?? 0;
     if (found !== null && found.host !== address && left?.epoch !== epoch)
       throw new Error(`${agent} is owned by ${found.host} (epoch ${epoch}): call release() there and pass the result to adopt()`);
@@ -48,15 +48,15 @@ export class AgentOwnership {
     // Accept the agent's messages before updating the directory. Otherwise a sender could read the new owner from the directory
     // and be rejected by this host.
     await this.#host.say(own.AdoptAgent, { agent, since: epoch + 1, handled: [] });
-    const moved = await new Promise<string | null>((resolve, reject) =>
+    const conflict = await new Promise<string | null>((resolve, reject) =>
       this.#directory.place(agent, epoch, address, (error, placed) => {
         if (placed === null) reject(error ?? new Error('the agent directory did not answer'));
         else resolve(placed.ok ? null : `${agent} was moved to ${placed.current?.host ?? 'no host'} in the meantime`);
       }),
     );
-    if (moved === null) return;
+    if (conflict === null) return;
     await this.#host.say(own.ReleaseAgent, { agent });
-    throw new Error(moved);
+    throw new Error(conflict);
   }
 
   /**
@@ -67,14 +67,14 @@ export class AgentOwnership {
     checkArgument('release', 'agent', agent, anAgent);
     await this.#host.say(own.ReleaseAgent, { agent });
     const handled: own.Handled[] = [];
-    for (let more = 1; more > 0;) {
+    for (let pageSize = 1; pageSize > 0;) {
       // oxlint-disable-next-line no-await-in-loop -- one page after another
       const page = await this.#ask({ kind: 'handled', agent, after: handled.at(-1)?.key ?? null });
       if (page.kind !== 'handled') throw new Error('the host returned an unexpected answer');
       handled.push(...page.handled);
-      more = page.handled.length;
+      pageSize = page.handled.length;
     }
-    return { agent, epoch: (await this.#find(agent))?.epoch ?? 0, handled };
+    return { agent, epoch: (await this.#findPlacement(agent))?.epoch ?? 0, handled };
   }
 
   /** Releases the agents that other hosts adopted while this one was down. Call it before attaching the host to the bus. */
@@ -82,7 +82,7 @@ export class AgentOwnership {
     const answer = await this.#ask({ kind: 'agents' });
     for (const agent of answer.kind === 'agents' ? answer.agents : []) {
       // oxlint-disable-next-line no-await-in-loop -- most have none or a few
-      const found = await this.#find(agent);
+      const found = await this.#findPlacement(agent);
       // oxlint-disable-next-line no-await-in-loop
       if (found !== null && found.host !== this.#host.address) await this.#host.say(own.ReleaseAgent, { agent });
     }
@@ -92,7 +92,7 @@ export class AgentOwnership {
     return this.#host.ask(own.HOST_ACTOR, question) as Promise<own.HostAnswer>;
   }
 
-  #find(agent: string): Promise<Placement | null> {
+  #findPlacement(agent: string): Promise<Placement | null> {
     return new Promise((resolve, reject) =>
       this.#directory.find(agent, (error, found) => (error === null ? resolve(found) : reject(error))),
     );

@@ -27,15 +27,15 @@ export function defaultAllowances(costMax: number | null): Required<Pick<work.Li
 
 /** Returns the limits that `after` raises or removes, compared with `before`. */
 export function raisedLimits(before: work.Limits, after: work.Limits): readonly RaisedLimit[] {
-  const amounts = ({ each, all, agents = [], ...plain }: work.Limits): [string, number | null][] => [
+  const flattenLimits = ({ each, all, agents = [], ...plain }: work.Limits): [string, number | null][] => [
     ...Object.entries(plain).flatMap(([what, max]): [string, number | null][] => (typeof max === 'boolean' ? [] : [[what, max]])),
     ...Object.entries(each ?? {}).map(([what, max]): [string, number] => [`each.${what}`, max]),
     // `costMax` replaces the default `all.cost`, so both are compared under one name.
     ...Object.entries(all ?? {}).map(([what, max]): [string, number] => [what === 'cost' ? 'costMax' : `all.${what}`, max]),
     ...agents.flatMap(({ name, ...own }) => Object.entries(own).map(([what, max]): [string, number] => [`${name}.${what}`, max])),
   ];
-  const current = new Map(amounts(after).filter(([, max]) => max !== null));
-  return amounts(before).flatMap(([what, from]) => {
+  const current = new Map(flattenLimits(after).filter(([, max]) => max !== null));
+  return flattenLimits(before).flatMap(([what, from]) => {
     const to = current.get(what) ?? null;
     return from !== null && (to ?? Infinity) > from ? [{ what, from, to }] : [];
   });

@@ -105,9 +105,9 @@ export class HostCalls {
   /** Runs a callback-style query as a promise. If the host has failed or closed, that error replaces the query's own. */
   run<T>(call: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const ended = this.#terminalError();
-      if (ended === null) call(resolve, reject);
-      else reject(ended);
+      const terminalError = this.#terminalError();
+      if (terminalError === null) call(resolve, reject);
+      else reject(terminalError);
     }).catch((cause: unknown) => {
       throw this.#terminalError() ?? (cause instanceof StoreError ? new StorageError(cause.message, { cause }) : cause);
     });
@@ -152,9 +152,9 @@ export class HostCalls {
     reject: (error: unknown) => void,
     retriesLeft = RETRIES_MAX,
   ): void {
-    const ended = this.#terminalError();
-    if (ended !== null) return reject(ended);
-    const answer = (refusal: Refusal | null, result: Json = null): void => {
+    const terminalError = this.#terminalError();
+    if (terminalError !== null) return reject(terminalError);
+    const onAcknowledged = (refusal: Refusal | null, result: Json = null): void => {
       this.#unanswered.delete(reject);
       if (refusal === null || refusal.reason === 'duplicate') return resolve(result);
       if (/^the disk of .* is full \(/s.test(refusal.detail))
@@ -168,23 +168,23 @@ export class HostCalls {
       );
     };
     try {
-      const delivered = deliver(answer);
+      const delivered = deliver(onAcknowledged);
       if (delivered.ok) this.#unanswered.set(reject, true);
-      else answer(delivered.refusal, delivered.result);
+      else onAcknowledged(delivered.refusal, delivered.result);
     } catch (error) {
       reject(error);
     }
   }
 
-  #buildEnvelope<T>(contract: Contract<T>, data: T, spoken: Partial<EnvelopeFields<T>>): Envelope {
+  #buildEnvelope<T>(contract: Contract<T>, data: T, headers: Partial<EnvelopeFields<T>>): Envelope {
     checkArgument('say', 'contract', contract, aContract);
-    checkArgument('say', 'spoken', spoken, is.object);
-    for (const [key, rule] of HEADERS) checkArgument('say', key, spoken[key], rule);
+    checkArgument('say', 'spoken', headers, is.object);
+    for (const [key, rule] of HEADERS) checkArgument('say', key, headers[key], rule);
     const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, DATA_BYTES_MAX) as T;
-    const id = spoken.id ?? (randomBytes(16).toString('hex') as Id);
-    const own = { id, source: this.#address, time: this.#now(), subject: '', audience: this.#address };
-    const approvals = spoken.approvals === undefined ? {} : { approvals: [...spoken.approvals] };
-    const envelope = makeEnvelope(contract, copy, { ...own, ...withoutUndefined(spoken), ...approvals });
+    const id = headers.id ?? (randomBytes(16).toString('hex') as Id);
+    const defaultHeaders = { id, source: this.#address, time: this.#now(), subject: '', audience: this.#address };
+    const approvals = headers.approvals === undefined ? {} : { approvals: [...headers.approvals] };
+    const envelope = makeEnvelope(contract, copy, { ...defaultHeaders, ...withoutUndefined(headers), ...approvals });
     this.#local.add(envelope);
     return envelope;
   }

@@ -116,8 +116,8 @@ export class Member {
     try {
       await members.refresh();
       await members.admit(keys.host, keys.signer(keys.host, now()));
-      const known = catalogue();
-      for (const contract of contracts) known.add(contract);
+      const knownContracts = catalogue();
+      for (const contract of contracts) knownContracts.add(contract);
       const bus = await transport.openBus({
         now,
         identity: {
@@ -131,7 +131,7 @@ export class Member {
           // If the server is unreachable, the new peer will retry its handshake.
           refresh: () => members.refresh()?.catch(() => {}),
           signer: (member, time) => keys.signer(member, time),
-          contracts: known,
+          contracts: knownContracts,
           certificates: () => [...agents.values()].map(({ certificate }) => certificate),
         },
         onUndelivered,
@@ -167,9 +167,9 @@ export class Member {
       // oxlint-disable-next-line no-await-in-loop -- one record after another; most hours there is none
       if (rotation?.ok === true) await this.members.append(rotation.record);
     }
-    const old = [...this.#agents].filter(([, { since }]) => now >= since + CERTIFICATE_LIFE_MAX / 2);
-    for (const [agent, { kinds }] of old) this.#certify(agent, kinds);
-    if (old.length > 0) this.bus.certify();
+    const dueForRenewal = [...this.#agents].filter(([, { since }]) => now >= since + CERTIFICATE_LIFE_MAX / 2);
+    for (const [agent, { kinds }] of dueForRenewal) this.#certify(agent, kinds);
+    if (dueForRenewal.length > 0) this.bus.certify();
   }
 
   async close(): Promise<void> {

@@ -141,8 +141,8 @@ function openEncryptionKeys(passphrase: string | undefined, directory: string, i
  * ```
  */
 export async function openHost(options: HostOptions): Promise<OpenHost> {
-  const plan = checkedHostOptions(options);
-  const { realm, name, rooms } = plan;
+  const hostOptions = checkedHostOptions(options);
+  const { realm, name, rooms } = hostOptions;
   // JavaScript callers can omit these unnoticed, and the host would then fail much later with an obscure error.
   if (!isToken(realm) || typeof name !== 'string' || name === '')
     throw new CannotStart(
@@ -150,41 +150,51 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     );
   checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
   const owner = `host ${realm}/${name}`;
-  const onCommitted = guarded(`onCommitted of ${owner}`, plan.onCommitted);
-  const onAlert = guarded(`onAlert of ${owner}`, plan.onAlert);
-  const onFailed = guarded(`onFailed of ${owner}`, plan.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)));
-  const metrics = plan.telemetry instanceof Metrics ? plan.telemetry : new Metrics();
-  const telemetry = metrics === plan.telemetry ? metrics : teeTelemetry(metrics, plan.telemetry, owner);
+  const onCommitted = guarded(`onCommitted of ${owner}`, hostOptions.onCommitted);
+  const onAlert = guarded(`onAlert of ${owner}`, hostOptions.onAlert);
+  const onFailed = guarded(
+    `onFailed of ${owner}`,
+    hostOptions.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)),
+  );
+  const metrics = hostOptions.telemetry instanceof Metrics ? hostOptions.telemetry : new Metrics();
+  const telemetry = metrics === hostOptions.telemetry ? metrics : teeTelemetry(metrics, hostOptions.telemetry, owner);
   const cleanups: (() => unknown)[] = [];
   const closeAll = async (): Promise<void> => {
     for (const close of cleanups.splice(0).toReversed()) await close();
   };
   try {
     validatorLibrary(); // loads the schema validator now, so that the first message does not wait for it
-    if (plan.nats !== undefined && (plan.home === undefined || plan.peers === 'none' || plan.bus !== undefined))
+    if (
+      hostOptions.nats !== undefined &&
+      (hostOptions.home === undefined || hostOptions.peers === 'none' || hostOptions.bus !== undefined)
+    )
       throw new CannotStart(
         '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
       );
-    const home = plan.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
-    if (plan.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
+    const home = hostOptions.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
+    if (hostOptions.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
     const id = hostId(realm, name);
     const address = `host:${realm}/${id}`;
-    const directory = plan.directory ?? join(home, 'hosts', id);
-    if (plan.home !== undefined) createStateDirectory(home);
+    const directory = hostOptions.directory ?? join(home, 'hosts', id);
+    if (hostOptions.home !== undefined) createStateDirectory(home);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    if (plan.directory === undefined) makePrivate(directory);
+    if (hostOptions.directory === undefined) makePrivate(directory);
     const path = join(directory, 'store.db');
-    const keys = openEncryptionKeys(plan.passphrase, directory, id);
-    const seal = plan.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, tableSegment)));
-    const isJournaled = plan.unjournaled !== true && keys === null;
+    const keys = openEncryptionKeys(hostOptions.passphrase, directory, id);
+    const seal =
+      hostOptions.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, tableSegment)));
+    const isJournaled = hostOptions.unjournaled !== true && keys === null;
     // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
-    const { backend } = plan;
+    const { backend } = hostOptions;
     const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
     // The witness signs the checkpoints of the hosts of a state directory. A host in a custom directory is included only if it
     // has a label.
-    const isWitnessed = plan.home !== undefined && (plan.directory === undefined || plan.label !== undefined);
-    const witness = !isWitnessed ? {} : { witness: { path: witnessPath(home), name: plan.label ?? `host/${realm}/${name}` } };
-    const journaling = isJournaled ? ({ journal: plan.record === true ? 'full' : 'contracts' } as const) : null;
+    const isWitnessed =
+      hostOptions.home !== undefined && (hostOptions.directory === undefined || hostOptions.label !== undefined);
+    const witness = !isWitnessed
+      ? {}
+      : { witness: { path: witnessPath(home), name: hostOptions.label ?? `host/${realm}/${name}` } };
+    const journaling = isJournaled ? ({ journal: hostOptions.record === true ? 'full' : 'contracts' } as const) : null;
     const store =
       backend?.store({ realm, host: id, name, ...journaling }) ??
       new SqliteStore({
@@ -193,22 +203,26 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         host: id,
         ...(journaling ?? { erases: true }),
         ...witness,
-        ...(plan.sharedThread === true ? { sharedThread: true } : {}),
-        ...(plan.digestsSent === true ? { digestsSent: true } : {}),
+        ...(hostOptions.sharedThread === true ? { sharedThread: true } : {}),
+        ...(hostOptions.digestsSent === true ? { digestsSent: true } : {}),
       });
     const openOperatorKey = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
     // Open the halt record, the shared log of halt orders. A new record trusts this directory's key, so that an automatic halt
     // can be signed before any operator has used the record.
-    const halts = plan.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
-    if (plan.halts === undefined) cleanups.push(() => halts.close());
-    const rules = new AutomaticHalts({ register: halts, operator: openOperatorKey, scope: plan.scopes?.[0] ?? `host/${id}` });
-    const peers = plan.peers ?? (plan.home === undefined || plan.bus !== undefined ? 'none' : 'machine');
-    const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(plan.contracts ?? [])];
+    const halts = hostOptions.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
+    if (hostOptions.halts === undefined) cleanups.push(() => halts.close());
+    const automaticHalts = new AutomaticHalts({
+      register: halts,
+      operator: openOperatorKey,
+      scope: hostOptions.scopes?.[0] ?? `host/${id}`,
+    });
+    const peers = hostOptions.peers ?? (hostOptions.home === undefined || hostOptions.bus !== undefined ? 'none' : 'machine');
+    const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(hostOptions.contracts ?? [])];
     let incarnation = 0;
-    let giveUp: Host['undelivered'] = () => {}; // replaced once the host exists; nothing is sent before then
+    let reportUndelivered: Host['undelivered'] = () => {}; // replaced once the host exists; nothing is sent before then
     const onUndelivered: Host['undelivered'] = (envelope, refusal) => {
       telemetry.measure('skein_bus_undelivered_messages_total', 1);
-      giveUp(envelope, refusal);
+      reportUndelivered(envelope, refusal);
     };
     const member =
       peers === 'none'
@@ -217,32 +231,32 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
             realm,
             host: id,
             home,
-            nats: plan.nats ?? null,
+            nats: hostOptions.nats ?? null,
             directory,
             clock,
             telemetry,
-            observe: rules.observe,
+            observe: automaticHalts.observe,
             contracts: contracts(),
             onUndelivered,
             incarnation: () => incarnation,
           });
     if (member !== null) cleanups.push(() => member.close());
     // The bus that connects this host to others. A host without peers gets a private in-process bus instead.
-    const shared = plan.bus ?? member?.bus;
-    const base = shared ?? inProcessBus({ now: () => clock.now(), onUndelivered });
-    const bus = plan.overlay?.wrap(base) ?? base;
+    const sharedBus = hostOptions.bus ?? member?.bus;
+    const base = sharedBus ?? inProcessBus({ now: () => clock.now(), onUndelivered });
+    const bus = hostOptions.overlay?.wrap(base) ?? base;
     const index = new LazyIndex(() => {
       const { records } = readStore(path);
       return keys === null ? records : decryptSegmentRecords(records, keys, tableSegment);
     });
     cleanups.push(() => index.close());
     const halt = haltPort({ register: halts, clock });
-    const scopes = [...ownScopes(realm, name, plan.label), ...(plan.scopes ?? [])];
+    const scopes = [...ownScopes(realm, name, hostOptions.label), ...(hostOptions.scopes ?? [])];
     const hostHalts = new HostHalts();
     const agentDirectory = member === null ? null : registerDirectory(member.register);
-    halt.onRecord(() => void soon(() => rules.checkNewOrders()));
-    const isSecret = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
-    const gate = buildGate(plan, new PolicyFiles(home, !isSecret), address, contracts, rules.observe);
+    halt.onRecord(() => void soon(() => automaticHalts.checkNewOrders()));
+    const isEncryptedHost = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
+    const gate = buildGate(hostOptions, new PolicyFiles(home, !isEncryptedHost), address, contracts, automaticHalts.observe);
     let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
     const host: Host = new Host({
       realm,
@@ -258,32 +272,32 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         now: () => clock.now(),
         exec: direct,
         blobs: backend?.blobs ?? fileBlobs(join(directory, 'blobs')),
-        ...plan.activities,
+        ...hostOptions.activities,
       }),
       telemetry,
-      gate: plan.wrapGate?.(gate, home) ?? gate,
+      gate: hostOptions.wrapGate?.(gate, home) ?? gate,
       halt: hostHalts.gate(halt),
-      observe: rules.observe,
+      observe: automaticHalts.observe,
       // `witnessed` lets the host detect tampering by comparing a dead letter with its ledger entry. Only a plain local store
       // gets it: encryption already detects tampering, and encrypted entries cannot be read here.
-      ...(keys === null && plan.seal === undefined && backend === undefined
+      ...(keys === null && hostOptions.seal === undefined && backend === undefined
         ? { witnessed: (letter) => readDeadLetterEntry(path, letter) as Json }
         : {}),
       scopes,
       // A message from another host is verified by the bus. A message from this process or from the `overlay` connections has no
       // signature, and is only checked against the limits of the wire format, except for the total size.
       verify: (envelope, again) =>
-        (shared === undefined || calls.isLocal(envelope) || plan.overlay?.carries(envelope) === true
+        (sharedBus === undefined || calls.isLocal(envelope) || hostOptions.overlay?.carries(envelope) === true
           ? findEncodingProblem(envelope)
-          : shared.verify(envelope, again)) ??
-        plan.screen?.(envelope) ??
+          : sharedBus.verify(envelope, again)) ??
+        hostOptions.screen?.(envelope) ??
         null,
-      permit: guardedPermit(plan),
-      ...(plan.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: plan.idempotencyKeysMax }),
+      permit: guardedPermit(hostOptions),
+      ...(hostOptions.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: hostOptions.idempotencyKeysMax }),
       // The rate limit on messages from one sender.
       flood: FLOOD,
       secret: randomBytes(16).toString('hex'),
-      waitsForSpace: plan.waitsForSpace ?? plan.onFailed === undefined,
+      waitsForSpace: hostOptions.waitsForSpace ?? hostOptions.onFailed === undefined,
       seed: `${realm}/${id}`,
       schedule: (turn) => void soon(turn),
       onCommitted(writes, loaded) {
@@ -291,7 +305,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         onCommitted(writes, loaded);
       },
       onStoreFailed(error, refused) {
-        plan.onStoreFailed?.(error, refused);
+        hostOptions.onStoreFailed?.(error, refused);
         reportStorageFailure(error);
       },
       onFailed(error) {
@@ -301,10 +315,10 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     });
     const calls: HostCalls = new HostCalls(host, address, () => clock.now());
     await new Promise<void>((resolve, reject) => host.open((error) => (error === null ? resolve() : reject(error))));
-    rules.checkNewOrders(); // checks the orders that were written while no host ran
+    automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran
     cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
     ({ incarnation } = host);
-    giveUp = (envelope, refusal) => host.undelivered(envelope, refusal);
+    reportUndelivered = (envelope, refusal) => host.undelivered(envelope, refusal);
     member?.members.follow((fact) => host.learnKey(fact));
     const actors = rooms.map((make) => make().name);
     const anActor = is.oneOf(HOST_ACTOR, ...actors);
@@ -313,8 +327,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         checkArgument(method, 'room', actor, anActor);
         call(resolve, reject);
       });
-    if (plan.halts === undefined) {
-      const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(plan.activityScopes ?? [])];
+    if (hostOptions.halts === undefined) {
+      const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(hostOptions.activityScopes ?? [])];
       const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
       cleanups.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
     }
@@ -346,16 +360,16 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     reportStorageFailure = (error) => alerts.storeFailed(error);
     // The pruner deletes old history. With a backend it gets no `retention`: the cluster node does the pruning, and the host only
     // records it in its ledger.
-    const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
+    const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? hostOptions.retention : undefined);
     cleanups.push(() => pruner.close());
     // Retention also applies to the log of policy decisions. A standalone host expires only its own decisions (`decider`). A
     // cluster node expires the whole log, which includes the decisions of partitions that have moved to other nodes.
     const decider = backend === undefined ? hostId(realm, name) : undefined;
-    if (plan.retention !== undefined)
+    if (hostOptions.retention !== undefined)
       cleanups.push(
-        keepExpiring('the policy log', plan.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
+        keepExpiring('the policy log', hostOptions.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
       );
-    if (plan.home !== undefined) {
+    if (hostOptions.home !== undefined) {
       // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
       // closed.
       const commands: HostCommands = {
@@ -368,16 +382,16 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
           alerts: alerts.firing,
           failure: calls.failure?.message ?? null,
         }),
-        ...plan.commands?.(hostApi.say),
+        ...hostOptions.commands?.(hostApi.say),
       };
       const served = backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
       cleanups.push(backend?.serve?.(commands) ?? (() => served?.close()));
     }
-    const residence = agentDirectory === null ? null : new AgentOwnership(hostApi, agentDirectory);
-    await residence?.releaseMovedAgents();
+    const ownership = agentDirectory === null ? null : new AgentOwnership(hostApi, agentDirectory);
+    await ownership?.releaseMovedAgents();
     attachToBus(bus, address, host);
     cleanups.push(() => bus.detach(address));
-    cleanups.push(() => plan.overlay?.close());
+    cleanups.push(() => hostOptions.overlay?.close());
     bus.join(address, allHosts(realm));
     const rejectNoPeers = (): Promise<never> =>
       Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));
@@ -397,12 +411,12 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       async adopt(agent, left) {
         checkArgument('adopt', 'agent', agent, anAgent);
         checkArgument('adopt', 'left', left, is.optional(is.nullable(is.object)));
-        return residence?.adopt(agent, left ?? null) ?? rejectNoPeers();
+        return ownership?.adopt(agent, left ?? null) ?? rejectNoPeers();
       },
       async release(agent) {
         checkArgument('release', 'agent', agent, anAgent);
         member?.stopSpeakingFor(agent);
-        return residence?.release(agent) ?? rejectNoPeers();
+        return ownership?.release(agent) ?? rejectNoPeers();
       },
       get alerts() {
         return alerts.firing;
@@ -427,14 +441,14 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
 
 /** Attaches the host to the bus. While the host is overloaded or reloading, delivery pauses and the message is offered again. */
 function attachToBus(bus: Bus, address: string, host: Host): void {
-  let waits = false;
+  let isPaused = false;
   bus.attach(address, (envelope, _pull, received = envelope) => {
     const delivered = host.deliver(received);
     if (delivered.ok || (delivered.refusal.reason !== 'overloaded' && delivered.refusal.reason !== 'unavailable')) return true;
-    if (!waits) {
-      waits = true;
+    if (!isPaused) {
+      isPaused = true;
       setTimeout(() => {
-        waits = false;
+        isPaused = false;
         bus.resume(address);
       }, INBOX_FULL_RETRY_MS);
     }
@@ -471,11 +485,11 @@ function buildGate(
   files: PolicyFiles,
   address: string,
   contracts: () => readonly Contract[],
-  breached: (seen: Observed) => void,
+  onViolation: (seen: Observed) => void,
 ): Gate {
   const own = ruleGate(rules.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
   if (policy !== undefined) return policy === null ? own : policy(own);
-  const opened = openActiveGate(files, own, contracts, breached);
+  const opened = openActiveGate(files, own, contracts, onViolation);
   if (!opened.ok) throw new CannotStart(opened.problem);
   return opened.value;
 }

@@ -14,7 +14,7 @@ import type { work } from '../contracts/index.ts';
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
-type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
+type AttemptUsage = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
   Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
 /**
  * The fields needed from a task. `reviewer` is set while the run's reviewer, an agent that reads each diff, has the task's change
@@ -23,7 +23,7 @@ type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 
 export interface TaskUsage {
   readonly state: work.TaskState;
   readonly reviewer?: work.TaskRecord['reviewer'];
-  readonly attempts: readonly Spent[];
+  readonly attempts: readonly AttemptUsage[];
 }
 
 /**
@@ -33,9 +33,12 @@ export interface TaskUsage {
 export function findExhaustedLimit(run: Spender, agent: string): work.Over | null {
   const { limits } = run.spec;
   const used = run.used ?? {};
-  const own = limits.agents?.find(({ name }) => name === agent);
+  const agentLimit = limits.agents?.find(({ name }) => name === agent);
   const all = Object.values(used).reduce(sum, NO_USAGE);
-  return over('agent', agent, own, used[agent] ?? NO_USAGE) ?? over('run', run.spec.run, limits.all, all);
+  return (
+    findExceededLimit('agent', agent, agentLimit, used[agent] ?? NO_USAGE) ??
+    findExceededLimit('run', run.spec.run, limits.all, all)
+  );
 }
 
 /**
@@ -96,9 +99,9 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
     reservedByAll += held.budget ?? 0;
     if (held.agent === agent) reservedByAgent += held.budget ?? 0;
   }
-  const own = agents.find(({ name }) => name === agent)?.cost ?? null;
+  const agentLimit = agents.find(({ name }) => name === agent)?.cost ?? null;
   const limits = [
-    { scope: 'agent', who: agent, max: own, used: run.used?.[agent]?.cost ?? 0, held: reservedByAgent },
+    { scope: 'agent', who: agent, max: agentLimit, used: run.used?.[agent]?.cost ?? 0, held: reservedByAgent },
     { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: reservedByAll },
   ] as const;
   const smallest = usage === 'claude-stream-json' ? CENT : 1; // Claude Code's budget flag takes whole cents
@@ -110,10 +113,11 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
   let budget = price ?? each?.cost ?? null;
   for (const { scope, who, max, used, held } of limits) {
     if (max === null) continue;
-    const rest = max - used - held;
-    if (rest < minimumBudget)
+    const remaining = max - used - held;
+    if (remaining < minimumBudget)
       return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'cost', used, max } };
-    if (price === null) budget = Math.min(budget ?? rest, rest, Math.max(COST_HEADROOM * highestCost, Math.floor(rest / slots)));
+    if (price === null)
+      budget = Math.min(budget ?? remaining, remaining, Math.max(COST_HEADROOM * highestCost, Math.floor(remaining / slots)));
   }
   return { kind: 'go', budget };
 }
@@ -126,19 +130,19 @@ function checkTokenLimits(run: Spender, tasks: readonly TaskUsage[], agent: stri
   const { limits } = run.spec;
   const used = run.used ?? {};
   const attempts = tasks.flatMap((task) => task.attempts);
-  const mean = (by: string): number => {
+  const meanTokens = (by: string): number => {
     const finished = attempts.filter((each) => each.agent === by && each.durationMs !== null).length;
     return (used[by]?.tokens ?? 0) / Math.max(1, finished);
   };
-  const own = limits.agents?.find(({ name }) => name === agent)?.tokens;
-  for (const [scope, who, max] of [['agent', agent, own] as const, ['run', run.spec.run, limits.all?.tokens] as const]) {
+  const agentLimit = limits.agents?.find(({ name }) => name === agent)?.tokens;
+  for (const [scope, who, max] of [['agent', agent, agentLimit] as const, ['run', run.spec.run, limits.all?.tokens] as const]) {
     if (max === undefined) continue;
     const isInScope = (by: string): boolean => scope === 'run' || by === agent;
     const tokens = Object.entries(used).reduce((all, [by, each]) => all + (isInScope(by) ? each.tokens : 0), 0);
     const running = attempts.filter((each) => each.endedAt === null && each.durationMs === null && isInScope(each.agent));
-    const held = running.reduce((all, each) => all + mean(each.agent), 0);
-    if (tokens + held + mean(agent) <= max) continue;
-    return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
+    const reserved = running.reduce((all, each) => all + meanTokens(each.agent), 0);
+    if (tokens + reserved + meanTokens(agent) <= max) continue;
+    return reserved > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
   }
   return null;
 }
@@ -155,7 +159,12 @@ export function sum(a: work.Used, b: work.Used): work.Used {
   return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens, ...cached, ...estimateFlag([a, b]) };
 }
 
-function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | undefined, used: work.Used): work.Over | null {
+function findExceededLimit(
+  scope: work.Over['scope'],
+  who: string,
+  allowed: work.Allowance | undefined,
+  used: work.Used,
+): work.Over | null {
   for (const what of ['cost', 'tokens'] as const) {
     const max = allowed?.[what];
     if (max !== undefined && used[what] >= max) return { scope, who, what, used: used[what], max };

@@ -180,7 +180,12 @@ const Refine = Type.Object({ skill: EngramId, instance, text: Text, ...assertion
 const Tried = Type.Object({ skill: EngramId, instance, succeeded: Type.Boolean() }, closed);
 const MemoryRef = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);
 const Erase = Type.Object(
-  { ...MemoryRef.properties, /** If false, the copies that sharing or promoting made of the memory are kept. Default: true. */ copies: Type.Optional(Type.Boolean()) },
+  {
+    ...MemoryRef.properties,
+    /** If false, the copies that sharing or promoting made of the memory are kept. Default: true. */ copies: Type.Optional(
+      Type.Boolean(),
+    ),
+  },
   closed,
 );
 const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Type.Boolean()) }, closed);

@@ -359,22 +359,22 @@ const Result = Type.Object(
 );
 export type Result = Static<typeof Result>;
 
-const lightweightTerms = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
+const ephemeralDelivery = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
 /** Has no idempotency key, because a repeated request must reach the actor, which replies with the operation's result again. */
 export const BeginIntent: Contract<Begin> = builtInContract('mesh.intent.begin.v1', Begin);
 export const InstructIntent: Contract<Instruct> = builtInContract('mesh.intent.instruct.v1', Instruct, {
-  ...lightweightTerms,
+  ...ephemeralDelivery,
   journal: 'window',
 });
-export const PrepareIntent: Contract<Prepare> = builtInContract('mesh.intent.prepare.v1', Prepare, lightweightTerms);
-export const PreparedEvent: Contract<Prepared> = builtInContract('mesh.event.prepared.v1', Prepared, lightweightTerms);
-export const CommittedEvent: Contract<Committed> = builtInContract('mesh.event.committed.v1', Committed, lightweightTerms);
-export const RecountIntent: Contract<Recount> = builtInContract('mesh.intent.recount.v1', Recount, lightweightTerms);
+export const PrepareIntent: Contract<Prepare> = builtInContract('mesh.intent.prepare.v1', Prepare, ephemeralDelivery);
+export const PreparedEvent: Contract<Prepared> = builtInContract('mesh.event.prepared.v1', Prepared, ephemeralDelivery);
+export const CommittedEvent: Contract<Committed> = builtInContract('mesh.event.committed.v1', Committed, ephemeralDelivery);
+export const RecountIntent: Contract<Recount> = builtInContract('mesh.intent.recount.v1', Recount, ephemeralDelivery);
 export const TurnIntent: Contract<Turn> = builtInContract('mesh.intent.turn.v1', Turn, {
-  ...lightweightTerms,
+  ...ephemeralDelivery,
   journal: 'window',
 });
-export const RetimeIntent: Contract<Retime> = builtInContract('mesh.intent.retime.v1', Retime, lightweightTerms);
-export const TallyEvent: Contract<Tally> = builtInContract('mesh.event.tally.v1', Tally, lightweightTerms);
+export const RetimeIntent: Contract<Retime> = builtInContract('mesh.intent.retime.v1', Retime, ephemeralDelivery);
+export const TallyEvent: Contract<Tally> = builtInContract('mesh.event.tally.v1', Tally, ephemeralDelivery);
 export const ResultEvent: Contract<Result> = builtInContract('mesh.event.result.v1', Result);

@@ -250,10 +250,10 @@ const Operate = Type.Object(
 );
 export type Operate = Static<typeof Operate>;
 
-const lightweightTerms = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
+const ephemeralDelivery = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
-export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1', Pulse, lightweightTerms);
-export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, lightweightTerms);
+export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1', Pulse, ephemeralDelivery);
+export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, ephemeralDelivery);
 export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
 /**
  * Each message replaces the previous one. `number` is not used as an idempotency key, because two messages that are sent in the
@@ -261,10 +261,10 @@ export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1',
  */
 export const AdoptIntent: Contract<Adopt> = builtInContract('mesh.intent.adopt.v1', Adopt);
 export const MovedEvent: Contract<Moved> = builtInContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });
-export const HostStateReport: Contract<HostState> = builtInContract('mesh.state.host.v1', HostState, lightweightTerms);
-export const HostEndedEvent: Contract<HostEnded> = builtInContract('mesh.event.host-ended.v1', HostEnded, lightweightTerms);
+export const HostStateReport: Contract<HostState> = builtInContract('mesh.state.host.v1', HostState, ephemeralDelivery);
+export const HostEndedEvent: Contract<HostEnded> = builtInContract('mesh.event.host-ended.v1', HostEnded, ephemeralDelivery);
 export const BackedUpEvent: Contract<BackedUp> = builtInContract('mesh.event.backed-up.v1', BackedUp);
-export const RegionStateReport: Contract<RegionState> = builtInContract('mesh.state.region.v1', RegionState, lightweightTerms);
+export const RegionStateReport: Contract<RegionState> = builtInContract('mesh.state.region.v1', RegionState, ephemeralDelivery);
 export const ConflictEvent: Contract<Conflicts> = builtInContract('mesh.event.conflict.v1', Conflicts);
 export const EscalatedEvent: Contract<Escalated> = builtInContract('mesh.event.escalated.v1', Escalated);
 export const RestoreIntent: Contract<Restore> = builtInContract('mesh.intent.restore.v1', Restore, {

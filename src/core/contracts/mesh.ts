@@ -104,10 +104,10 @@ const Freeze = Type.Object(
   closed,
 );
 
-const lightweightTerms = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
+const ephemeralDelivery = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
 export const HeartbeatState: Contract<Heartbeat> = builtInContract('mesh.state.heartbeat.v1', Heartbeat, {
-  ...lightweightTerms,
+  ...ephemeralDelivery,
   orderingKey: 'agent_id',
 });
 export const CoordinateIntent: Contract<Static<typeof Coordinate>> = builtInContract('mesh.intent.coordinate.v1', Coordinate, {
@@ -116,7 +116,7 @@ export const CoordinateIntent: Contract<Static<typeof Coordinate>> = builtInCont
   ttlMax: 60_000,
   idempotency: 'message_id',
 });
-export const AcknowledgeEvent: Contract<Acknowledge> = builtInContract('mesh.event.ack.v1', Acknowledge, lightweightTerms);
+export const AcknowledgeEvent: Contract<Acknowledge> = builtInContract('mesh.event.ack.v1', Acknowledge, ephemeralDelivery);
 export const CircuitEvent: Contract<Static<typeof Circuit>> = builtInContract('mesh.event.circuit.v1', Circuit, {
   orderingKey: 'target_id',
 });

@@ -95,23 +95,23 @@ export function replayActivations(
   primitives: Pick<Crypto, 'verify'>,
 ): History {
   let active: string | null = null;
-  const before: string[] = [];
+  const rollbackStack: string[] = [];
   const signers: (readonly string[])[] = [];
   for (const [i, record] of records.entries()) {
-    const wrong = (problem: string): History => ({ ok: false, problem: `activation ${i}: ${problem}` });
-    if (record.previous !== active) return wrong('it does not follow the previously active set');
+    const invalid = (problem: string): History => ({ ok: false, problem: `activation ${i}: ${problem}` });
+    if (record.previous !== active) return invalid('it does not follow the previously active set');
     const reviewers = findReviewers(active ?? record.policy);
-    if (reviewers === null) return wrong(`the set ${(active ?? record.policy).slice(0, 12)} is missing`);
+    if (reviewers === null) return invalid(`the set ${(active ?? record.policy).slice(0, 12)} is missing`);
     const needed = record.kind === 'rollback' ? 1 : SIGNATURES_MIN;
     const signed = validReviews(record, record.signatures, reviewers, primitives);
-    if (signed.length < needed) return wrong(`${signed.length} of ${needed} reviewer signatures`);
+    if (signed.length < needed) return invalid(`${signed.length} of ${needed} reviewer signatures`);
     if (record.kind === 'rollback') {
-      if (before.pop() !== record.policy) return wrong('it rolls back to a set that was not the previous one');
-    } else if (active !== null) before.push(active);
+      if (rollbackStack.pop() !== record.policy) return invalid('it rolls back to a set that was not the previous one');
+    } else if (active !== null) rollbackStack.push(active);
     active = record.policy;
     signers.push(signed);
   }
-  return { ok: true, active, previous: before.at(-1) ?? null, signed: signers };
+  return { ok: true, active, previous: rollbackStack.at(-1) ?? null, signed: signers };
 }
 
 export type ReadReviewers =
@@ -119,17 +119,17 @@ export type ReadReviewers =
   | { readonly ok: false; readonly problem: string };
 
 export function readReviewers(json: unknown): ReadReviewers {
-  const bad = (problem: string): ReadReviewers => ({ ok: false, problem });
-  if (!Array.isArray(json) || json.length > REVIEWERS_MAX) return bad(`expected a list of up to ${REVIEWERS_MAX} reviewers`);
+  const invalid = (problem: string): ReadReviewers => ({ ok: false, problem });
+  if (!Array.isArray(json) || json.length > REVIEWERS_MAX) return invalid(`expected a list of up to ${REVIEWERS_MAX} reviewers`);
   const reviewers: Reviewer[] = [];
   for (const each of json as unknown[]) {
     const { name, key } = (each ?? {}) as Readonly<Record<string, unknown>>;
-    if (typeof name !== 'string' || name === '') return bad('each reviewer needs a name');
-    if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) return bad(`the key of ${name} must be 32 bytes in hex`);
+    if (typeof name !== 'string' || name === '') return invalid('each reviewer needs a name');
+    if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) return invalid(`the key of ${name} must be 32 bytes in hex`);
     if (reviewers.some((known) => known.name === name || known.key === key))
-      return bad(`${name} has the same name or key as another reviewer`);
+      return invalid(`${name} has the same name or key as another reviewer`);
     reviewers.push({ name, key });
   }
-  if (reviewers.length < SIGNATURES_MIN) return bad(`${SIGNATURES_MIN} reviewers are required, found ${reviewers.length}`);
+  if (reviewers.length < SIGNATURES_MIN) return invalid(`${SIGNATURES_MIN} reviewers are required, found ${reviewers.length}`);
   return { ok: true, reviewers };
 }

@@ -185,8 +185,8 @@ export interface Alert {
 export class AlertWatch {
   readonly #rules: readonly AlertRule[];
   readonly #streaks = new Map<string, number>();
-  #before = new Map<string, number>();
-  #last: readonly Sample[] = [];
+  #previousValues = new Map<string, number>();
+  #previousSamples: readonly Sample[] = [];
 
   constructor(rules: readonly AlertRule[] = ALERT_RULES) {
     this.#rules = rules;
@@ -194,27 +194,29 @@ export class AlertWatch {
 
   /** Sets the baseline, so that counter increases from before the start do not fire alerts. */
   begin(samples: readonly Sample[]): void {
-    this.#before = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
+    this.#previousValues = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
   }
 
   /** Call once per interval with all samples. Returns the alerts that fired or resolved. */
   evaluate(samples: readonly Sample[]): readonly Alert[] {
     const now = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
     // A series that has disappeared counts as 0, so that its alert resolves.
-    const gone = this.#last.filter(({ metric, labels }) => !now.has(metric + labels)).map((each) => ({ ...each, value: 0 }));
-    this.#last = samples;
+    const vanishedSeries = this.#previousSamples
+      .filter(({ metric, labels }) => !now.has(metric + labels))
+      .map((each) => ({ ...each, value: 0 }));
+    this.#previousSamples = samples;
     const changes = this.#rules.flatMap((rule) =>
-      [...samples, ...gone]
+      [...samples, ...vanishedSeries]
         .filter(({ metric }) => metric === rule.metric)
         .flatMap((sample) => this.#evaluateRule(rule, sample, now)),
     );
-    this.#before = now;
+    this.#previousValues = now;
     return changes;
   }
 
   #evaluateRule(rule: AlertRule, { labels, value }: Sample, now: ReadonlyMap<string, number>): Alert[] {
     const key = `${rule.name}${labels}`;
-    const measured = rule.of === 'value' ? value : value - (this.#before.get(rule.metric + labels) ?? 0);
+    const measured = rule.of === 'value' ? value : value - (this.#previousValues.get(rule.metric + labels) ?? 0);
     const above = typeof rule.above === 'number' ? rule.above : (now.get(rule.above + labels) ?? Infinity);
     const previousStreak = this.#streaks.get(key) ?? 0;
     const streak = measured > above ? previousStreak + 1 : 0;

@@ -43,7 +43,7 @@ export type CapabilityResult =
 
 type Primitives = Pick<Crypto, 'verify'>;
 
-function statement(before: readonly CapabilityLink[], terms: CapabilityTerms): Uint8Array {
+function bytesToSign(before: readonly CapabilityLink[], terms: CapabilityTerms): Uint8Array {
   return utf8(canonicalJson({ purpose: 'skein.capability.v1', before, terms }));
 }
 
@@ -53,7 +53,7 @@ export function delegate(
   terms: CapabilityTerms,
   sign: (bytes: Uint8Array) => Uint8Array,
 ): readonly CapabilityLink[] {
-  return [...chain, { terms, signature: hex(sign(statement(chain, terms))) }];
+  return [...chain, { terms, signature: hex(sign(bytesToSign(chain, terms))) }];
 }
 
 /** Verifies that every link is well-formed, correctly signed, unexpired, and no wider than the previous one. */
@@ -69,12 +69,12 @@ export function verifyCapability(
     if (problem !== null) return refuse(`link ${i}: ${problem}`);
     const before = chain.slice(0, i);
     const signers = i === 0 ? authorities : [decodeHex(chain[i - 1]!.terms.holder)];
-    const bytes = statement(before, terms);
+    const bytes = bytesToSign(before, terms);
     if (!signers.some((key) => primitives.verify(key, bytes, decodeHex(signature))))
       return refuse(`link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the previous link'}`);
     if (terms.expires <= now) return refuse(`link ${i} expired ${now - terms.expires} ms ago`);
-    const above = i === 0 ? null : chain[i - 1]!.terms;
-    const wider = above === null ? null : findWidening(above, terms);
+    const parent = i === 0 ? null : chain[i - 1]!.terms;
+    const wider = parent === null ? null : findWidening(parent, terms);
     if (wider !== null) return refuse(`link ${i} widens ${wider}`);
   }
   const { holder, expires } = chain.at(-1)!.terms;
@@ -123,13 +123,13 @@ function shapeProblem({ actions, resources, limits, expires, holder }: Capabilit
 }
 
 /** Names the first permission that a link grants beyond those of the previous link, or returns null if there is none. */
-function findWidening(above: CapabilityTerms, below: CapabilityTerms): string | null {
+function findWidening(parent: CapabilityTerms, child: CapabilityTerms): string | null {
   for (const part of ['actions', 'resources'] as const) {
-    const wider = below[part].find((each) => !above[part].some((allowed) => matchesPattern(allowed, each)));
+    const wider = child[part].find((each) => !parent[part].some((allowed) => matchesPattern(allowed, each)));
     if (wider !== undefined) return `${part} by ${wider}`;
   }
-  if (below.expires > above.expires) return 'its expiry';
-  const field = Object.entries(above.limits).find(([name, max]) => (below.limits[name] ?? max) > max);
+  if (child.expires > parent.expires) return 'its expiry';
+  const field = Object.entries(parent.limits).find(([name, max]) => (child.limits[name] ?? max) > max);
   return field === undefined ? null : `the limit of ${field[0]}`;
 }
 

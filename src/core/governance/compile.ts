@@ -71,11 +71,11 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
   const ids = new Set<string>();
   for (const { id, json } of policies) {
     try {
-      if (ids.has(id)) throw new Refusal('duplicate policy id');
+      if (ids.has(id)) throw new TranslationError('duplicate policy id');
       ids.add(id);
       translated.push({ id, ...new PolicyTranslator(constants).policy(json), approval: approvalAnnotation(id, json) });
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof TranslationError)) throw error;
       problems.push({ policy: id, problem: error.problem });
     }
   }
@@ -131,7 +131,7 @@ interface ActionScope {
 }
 
 /** Thrown when a policy cannot be translated. `compilePolicies` catches it and reports the problem. */
-class Refusal {
+class TranslationError {
   readonly problem: string;
   constructor(problem: string) {
     this.problem = problem;
@@ -139,7 +139,7 @@ class Refusal {
 }
 
 function refuse(problem: string): never {
-  throw new Refusal(problem);
+  throw new TranslationError(problem);
 }
 
 /** A translated expression: its code, whether it is always a boolean, and its value if it is a constant. */
@@ -176,7 +176,7 @@ const WITH_ENTITIES: ReadonlyMap<string, readonly [operator: string, bool: boole
 /**
  * For each entity variable, the code that gets its attributes and ancestors. In generated code, `q` is the `EvaluationRequest`.
  */
-const DATA: ReadonlyMap<string, string> = new Map([
+const ENTITY_DATA_CODE: ReadonlyMap<string, string> = new Map([
   ['q.principal', 'q.principalData'],
   ['q.action', 'q.entities.get(q.action.key)'],
   ['q.resource', 'q.entities.get(q.resource.key)'], // looked up lazily, because most decisions never read the resource
@@ -195,14 +195,14 @@ class PolicyTranslator {
   }
 
   policy(json: unknown): { effect: 'permit' | 'forbid'; code: string; actions: ActionScope | null } {
-    const { effect, principal, action, resource, conditions, ...rest } = node(json, 'a policy');
+    const { effect, principal, action, resource, conditions, ...rest } = expectNode(json, 'a policy');
     if (effect !== 'permit' && effect !== 'forbid') refuse(`unknown effect ${String(effect)}`);
     for (const key of Object.keys(rest)) if (key !== 'annotations') refuse(`unknown policy field ${JSON.stringify(key)}`);
-    const actions = this.#actionScope(node(action, 'the action scope'));
+    const actions = this.#actionScope(expectNode(action, 'the action scope'));
     const clauses = [this.#scope('q.principal', principal), this.#scope('q.resource', resource)];
     if (!Array.isArray(conditions)) refuse('its conditions must be a list');
     for (const each of conditions as unknown[]) {
-      const { kind, body } = node(each, 'a condition');
+      const { kind, body } = expectNode(each, 'a condition');
       if (kind !== 'when' && kind !== 'unless') refuse(`unknown condition kind ${String(kind)}`);
       const code = this.#bool(body, 0);
       clauses.push(kind === 'when' ? code : `!${code}`);
@@ -219,9 +219,9 @@ class PolicyTranslator {
 
   /** Translates a policy's constraint on the principal or the resource. Returns '' if there is no constraint. */
   #scope(variable: 'q.principal' | 'q.resource', json: unknown): string {
-    const { op, ...rest } = node(json, 'a scope');
+    const { op, ...rest } = expectNode(json, 'a scope');
     const inside = (entity: unknown): string =>
-      `within(${DATA.get(variable)}, ${variable}, ${this.#constant(entityKey(entity))})`;
+      `within(${ENTITY_DATA_CODE.get(variable)}, ${variable}, ${this.#constant(entityKey(entity))})`;
     if ('slot' in rest) refuse('templates are not supported: write one policy for each link');
     if (op === 'All') return '';
     if (op === '==') return `${variable}.key === ${this.#constant(entityKey(rest['entity']))}`;
@@ -229,14 +229,14 @@ class PolicyTranslator {
     if (op !== 'is' || typeof rest['entity_type'] !== 'string') return refuse(`unknown scope operator ${String(op)}`);
     const type = `${variable}.type === ${this.#constant(rest['entity_type'])}`;
     if (rest['in'] === undefined) return type;
-    const within = node(rest['in'], 'a scope');
+    const within = expectNode(rest['in'], 'a scope');
     if ('slot' in within) refuse('templates are not supported: write one policy for each link');
     return `${type} && ${inside(within['entity'])}`;
   }
 
   #bool(json: unknown, depth: number): string {
-    const piece = this.#expression(json, depth);
-    return piece.bool ? piece.code : `bool(${piece.code})`;
+    const expression = this.#expression(json, depth);
+    return expression.bool ? expression.code : `bool(${expression.code})`;
   }
 
   #value(json: unknown, depth: number): string {
@@ -247,14 +247,14 @@ class PolicyTranslator {
     return `k${this.#constants.push(value) - 1}`;
   }
 
-  #known(value: Value): CompiledExpression {
+  #constantExpression(value: Value): CompiledExpression {
     return { code: this.#constant(value), bool: typeof value === 'boolean', known: value };
   }
 
   #expression(json: unknown, depth: number): CompiledExpression {
     if (++this.#nodes > NODES_MAX) refuse(`it has more than ${NODES_MAX} nodes`);
     if (depth > DEPTH_MAX) refuse(`it is nested deeper than ${DEPTH_MAX}`);
-    const [operator, body, ...more] = Object.entries(node(json, 'an expression')).flat();
+    const [operator, body, ...more] = Object.entries(expectNode(json, 'an expression')).flat();
     if (typeof operator !== 'string' || more.length > 0) return refuse('an expression must have exactly one operator');
     const next = depth + 1;
     const binary = BINARY.get(operator) ?? WITH_ENTITIES.get(operator);
@@ -267,7 +267,7 @@ class PolicyTranslator {
       case 'Long':
         return this.#long(body);
       case 'Var':
-        return root(body);
+        return translateVariable(body);
       case '!':
         return { code: `!${this.#bool(argument(body), next)}`, bool: true };
       case 'neg':
@@ -279,7 +279,7 @@ class PolicyTranslator {
         return this.#equality(operator, body, next);
       case '&&':
       case '||': {
-        const { left, right } = node(body, operator);
+        const { left, right } = expectNode(body, operator);
         return { code: `(${this.#bool(left, next)} ${operator} ${this.#bool(right, next)})`, bool: true };
       }
       // Like Cedar, negate the opposite comparison, which gives the same type errors.
@@ -288,24 +288,24 @@ class PolicyTranslator {
       case '>=':
         return { code: `!${this.#binary('<', ['less', true], body, next).code}`, bool: true };
       case 'if-then-else': {
-        const { if: test, then, else: otherwise } = node(body, operator);
+        const { if: test, then, else: otherwise } = expectNode(body, operator);
         const [yes, no] = [this.#expression(then, next), this.#expression(otherwise, next)];
         return { code: `(${this.#bool(test, next)} ? ${yes.code} : ${no.code})`, bool: yes.bool && no.bool };
       }
       case '.':
-        return this.#attribute(node(body, operator), next);
+        return this.#attribute(expectNode(body, operator), next);
       case 'has':
-        return this.#has(node(body, operator), next);
+        return this.#has(expectNode(body, operator), next);
       case 'is':
-        return this.#is(node(body, operator), next);
+        return this.#is(expectNode(body, operator), next);
       case 'like': {
-        const { left, pattern } = node(body, operator);
+        const { left, pattern } = expectNode(body, operator);
         return { code: `like(${this.#value(left, next)}, ${this.#constant(parseLikePattern(pattern))})`, bool: true };
       }
       case 'Set':
         return this.#set(body, next);
       case 'Record': {
-        const fields = Object.entries(node(body, operator));
+        const fields = Object.entries(expectNode(body, operator));
         const values = fields.map(([, each]) => this.#value(each, next));
         const names = this.#constant(fields.map(([name]) => name));
         return { code: `recordOf(${[names, ...values].join(', ')})`, bool: false };
@@ -316,9 +316,9 @@ class PolicyTranslator {
   }
 
   #binary(operator: string, [named, bool]: readonly [string, boolean], body: unknown, depth: number): CompiledExpression {
-    const { left, right } = node(body, operator);
+    const { left, right } = expectNode(body, operator);
     const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
-    const data = DATA.get(a.code);
+    const data = ENTITY_DATA_CODE.get(a.code);
     if (named === 'isIn' && data !== undefined && b.known !== undefined && b.known instanceof EntityRef) {
       return { code: `within(${data}, ${a.code}, ${this.#constant(b.known.key)})`, bool };
     }
@@ -326,17 +326,17 @@ class PolicyTranslator {
   }
 
   #equality(operator: '==' | '!=', body: unknown, depth: number): CompiledExpression {
-    const { left, right } = node(body, operator);
+    const { left, right } = expectNode(body, operator);
     const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
-    const plain = [a.known, b.known].some((each) => each !== undefined && typeof each !== 'object');
-    const code = plain ? `(${a.code} === ${b.code})` : `equal(${a.code}, ${b.code})`;
+    const hasPrimitiveOperand = [a.known, b.known].some((each) => each !== undefined && typeof each !== 'object');
+    const code = hasPrimitiveOperand ? `(${a.code} === ${b.code})` : `equal(${a.code}, ${b.code})`;
     return { code: operator === '==' ? code : `!${code}`, bool: true };
   }
 
   #attribute({ left, attr }: Node, depth: number): CompiledExpression {
     if (typeof attr !== 'string') return refuse('an attribute has no name');
     const [of, name] = [this.#value(left, depth), this.#constant(attr)];
-    const data = DATA.get(of);
+    const data = ENTITY_DATA_CODE.get(of);
     if (of === 'q.context') return { code: `field(q.context, ${name})`, bool: false };
     if (data !== undefined) return { code: `attributeOf(${data}, ${of}, ${name})`, bool: false };
     return { code: `attribute(q, ${of}, ${name})`, bool: false };
@@ -362,19 +362,19 @@ class PolicyTranslator {
     if (!Array.isArray(body)) return refuse('a set must be a list');
     const members = body.map((each: unknown) => this.#expression(each, depth));
     const known = members.flatMap((each) => (each.known === undefined ? [] : [each.known]));
-    if (known.length === members.length) return this.#known(new SetValue(known));
+    if (known.length === members.length) return this.#constantExpression(new SetValue(known));
     return { code: `setOf(${members.map((each) => each.code).join(', ')})`, bool: false };
   }
 
   #extension(name: string, body: unknown, depth: number): CompiledExpression {
     const { arity, gives, call } = EXTENSION_FUNCTIONS.get(name)!;
     if (!Array.isArray(body)) return refuse(`the arguments of ${name} must be a list`);
-    const pieces = body.map((each: unknown) => this.#expression(each, depth));
-    if (pieces.length !== arity) return this.#failure(`${name} takes ${arity} arguments, got ${pieces.length}`, gives);
-    const [a, b] = pieces;
-    const known = pieces.every((each) => each.known !== undefined);
+    const operands = body.map((each: unknown) => this.#expression(each, depth));
+    if (operands.length !== arity) return this.#failure(`${name} takes ${arity} arguments, got ${operands.length}`, gives);
+    const [a, b] = operands;
+    const known = operands.every((each) => each.known !== undefined);
     try {
-      if (known) return this.#known(call(a!.known!, b?.known ?? false));
+      if (known) return this.#constantExpression(call(a!.known!, b?.known ?? false));
     } catch (error) {
       if (!(error instanceof EvaluationError)) throw error;
       return this.#failure(error.message, gives);
@@ -393,7 +393,7 @@ class PolicyTranslator {
       return refuse(`the number ${json} is beyond 2^53 and was rounded during parsing: read the policy with exact longs`);
     }
     const read = readValue(json);
-    return read.ok ? this.#known(read.value) : refuse(read.problem);
+    return read.ok ? this.#constantExpression(read.value) : refuse(read.problem);
   }
 
   #long(body: unknown): CompiledExpression {
@@ -403,22 +403,22 @@ class PolicyTranslator {
 
   /** -2^63 has no positive counterpart, so it is parsed together with its sign. */
   #negation(json: unknown, depth: number): CompiledExpression {
-    const { Long: digits } = node(json, 'an expression');
+    const { Long: digits } = expectNode(json, 'an expression');
     if (digits === String(2n ** 63n)) return this.#long(`-${digits}`);
     return { code: `negate(${this.#value(json, depth)})`, bool: false };
   }
 }
 
-function node(json: unknown, what: string): Node {
+function expectNode(json: unknown, what: string): Node {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return refuse(`${what} must be an object`);
   return json as Node;
 }
 
 function argument(body: unknown): unknown {
-  return node(body, 'an argument')['arg'];
+  return expectNode(body, 'an argument')['arg'];
 }
 
-function root(name: unknown): CompiledExpression {
+function translateVariable(name: unknown): CompiledExpression {
   if (name === 'principal' || name === 'action' || name === 'resource' || name === 'context') {
     return { code: `q.${name}`, bool: false };
   }
@@ -436,7 +436,7 @@ function parseLikePattern(json: unknown): Pattern {
   for (const each of json as unknown[]) {
     if (each === 'Wildcard') parts.push('');
     else {
-      const { Literal: literal } = node(each, 'a part of a pattern');
+      const { Literal: literal } = expectNode(each, 'a part of a pattern');
       if (typeof literal !== 'string') return refuse('a part of a pattern must be a string');
       parts[parts.length - 1] += literal;
     }

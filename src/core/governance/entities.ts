@@ -66,14 +66,14 @@ export class EntityStore {
     for (const [key, input] of inputs) {
       const { attributes, tags, parents } = typed?.(input) ?? input;
       const ancestors = new Set<string>();
-      const open = parents.map((each) => each.key);
-      for (let next = open.pop(); next !== undefined; next = open.pop()) {
+      const unvisited = parents.map((each) => each.key);
+      for (let next = unvisited.pop(); next !== undefined; next = unvisited.pop()) {
         if (next === key) fail(`${key.replace('\0', '::')} is its own ancestor`);
         if (ancestors.has(next)) continue;
         ancestors.add(next);
-        const above = inputs.get(next);
-        if (above === undefined) for (const each of base?.get(next)?.ancestors ?? NO_ANCESTORS) ancestors.add(each);
-        else open.push(...above.parents.map((each) => each.key));
+        const parent = inputs.get(next);
+        if (parent === undefined) for (const each of base?.get(next)?.ancestors ?? NO_ANCESTORS) ancestors.add(each);
+        else unvisited.push(...parent.parents.map((each) => each.key));
       }
       this.#entities.set(key, { attributes, tags, ancestors: ancestors.size === 0 ? NO_ANCESTORS : ancestors });
     }

@@ -21,17 +21,17 @@ import {
 const DAY_MS = 86_400_000n;
 const IP_TEXT_MAX = 43; // eight groups of four digits with separators, and a three-digit prefix
 
-const checked = (value: bigint, what: string): bigint => (fitsLong(value) ? value : fail(`overflow in ${what}`));
+const checkOverflow = (value: bigint, what: string): bigint => (fitsLong(value) ? value : fail(`overflow in ${what}`));
 
 export function decimal(text: string): Decimal {
-  const [, whole, fraction] = /^(-?[0-9]+)\.([0-9]+)$/.exec(text) ?? fail(`${show(text)} is not a well-formed decimal`);
-  if (fraction!.length > 4) fail(`${show(text)} has more than 4 digits after the point`);
+  const [, whole, fraction] = /^(-?[0-9]+)\.([0-9]+)$/.exec(text) ?? fail(`${quote(text)} is not a well-formed decimal`);
+  if (fraction!.length > 4) fail(`${quote(text)} has more than 4 digits after the point`);
   // Fast path for small numbers, which creates one bigint instead of four.
   if (whole!.length < 12 && !whole!.startsWith('-'))
     return new Decimal(BigInt(Number(whole) * 10_000 + Number(fraction!.padEnd(4, '0'))));
   const scaled = BigInt(whole!) * 10_000n;
   const rest = BigInt(fraction!.padEnd(4, '0'));
-  return new Decimal(checked(whole!.startsWith('-') ? scaled - rest : scaled + rest, 'a decimal'));
+  return new Decimal(checkOverflow(whole!.startsWith('-') ? scaled - rest : scaled + rest, 'a decimal'));
 }
 
 const DURATION = /^(-?)(?:([0-9]+)d)?(?:([0-9]+)h)?(?:([0-9]+)m)?(?:([0-9]+)s)?(?:([0-9]+)ms)?$/;
@@ -39,10 +39,10 @@ const UNITS_MS = [DAY_MS, 3_600_000n, 60_000n, 1_000n, 1n];
 
 export function duration(text: string): Duration {
   const match = text === '' || text === '-' ? null : DURATION.exec(text);
-  if (match === null) return fail(`${show(text)} is not a well-formed duration`);
+  if (match === null) return fail(`${quote(text)} is not a well-formed duration`);
   const sign = match[1] === '-' ? -1n : 1n;
   let ms = 0n;
-  for (const [i, unit] of UNITS_MS.entries()) ms = checked(ms + sign * BigInt(match[i + 2] ?? '0') * unit, 'a duration');
+  for (const [i, unit] of UNITS_MS.entries()) ms = checkOverflow(ms + sign * BigInt(match[i + 2] ?? '0') * unit, 'a duration');
   return new Duration(ms);
 }
 
@@ -52,32 +52,32 @@ const DAYS_BEFORE = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
 
 export function datetime(text: string): Datetime {
   const match = DATETIME.exec(text);
-  if (match === null) return fail(`${show(text)} is not a well-formed datetime`);
+  if (match === null) return fail(`${quote(text)} is not a well-formed datetime`);
   const part = (i: number): number => Number(match[i] ?? '0');
   const [year, month, day] = [part(1), part(2), part(3)];
   const leap = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
   const inMonth = month === 2 ? (leap ? 29 : 28) : [4, 6, 9, 11].includes(month) ? 30 : 31;
-  if (month < 1 || month > 12 || day < 1 || day > inMonth) fail(`${show(text)} names a day that does not exist`);
-  if (part(4) > 23 || part(5) > 59 || part(6) > 59) fail(`${show(text)} names a time that does not exist`);
-  if (part(9) > 23 || part(10) > 59) fail(`${show(text)} has an offset of a day or more`);
-  const before = year - 1;
-  const leaps = Math.floor(before / 4) - Math.floor(before / 100) + Math.floor(before / 400);
+  if (month < 1 || month > 12 || day < 1 || day > inMonth) fail(`${quote(text)} names a day that does not exist`);
+  if (part(4) > 23 || part(5) > 59 || part(6) > 59) fail(`${quote(text)} names a time that does not exist`);
+  if (part(9) > 23 || part(10) > 59) fail(`${quote(text)} has an offset of a day or more`);
+  const yearsBefore = year - 1;
+  const leaps = Math.floor(yearsBefore / 4) - Math.floor(yearsBefore / 100) + Math.floor(yearsBefore / 400);
   // There are 719,162 days from 1 January of year 1 to the Unix epoch.
-  const days = before * 365 + leaps + DAYS_BEFORE[month - 1]! + (leap && month > 2 ? 1 : 0) + day - 1 - 719_162;
+  const days = yearsBefore * 365 + leaps + DAYS_BEFORE[month - 1]! + (leap && month > 2 ? 1 : 0) + day - 1 - 719_162;
   const offset = (part(9) * 60 + part(10)) * (match[8] === '-' ? -1 : 1);
   return new Datetime(BigInt(days) * DAY_MS + BigInt(((part(4) * 60 + part(5) - offset) * 60 + part(6)) * 1000 + part(7)));
 }
 
 export function ip(text: string): IpAddress {
-  if (text.length > IP_TEXT_MAX) fail(`${show(text)} is too long for an IP address`);
+  if (text.length > IP_TEXT_MAX) fail(`${quote(text)} is too long for an IP address`);
   const slash = text.indexOf('/');
   const name = slash === -1 ? text : text.slice(0, slash);
   const ipv4 = parseIpv4(name);
-  const address = ipv4 ?? parseIpv6(name) ?? fail(`${show(text)} is not an IP address`);
+  const address = ipv4 ?? parseIpv6(name) ?? fail(`${quote(text)} is not an IP address`);
   const bits = ipv4 === null ? 128 : 32;
   if (slash === -1) return new IpAddress(bits, address, bits);
   const prefix = text.slice(slash + 1);
-  if (!/^(0|[1-9][0-9]{0,2})$/.test(prefix) || Number(prefix) > bits) fail(`${show(text)} has no prefix from 0 to ${bits}`);
+  if (!/^(0|[1-9][0-9]{0,2})$/.test(prefix) || Number(prefix) > bits) fail(`${quote(text)} has no prefix from 0 to ${bits}`);
   return new IpAddress(bits, address, Number(prefix));
 }
 
@@ -99,15 +99,15 @@ function parseIpv6(text: string): bigint | null {
   return [...head!, ...zeros, ...(tail ?? [])].reduce((sum, each) => (sum << 16n) | BigInt(`0x${each}`), 0n);
 }
 
-const show = (text: string): string => JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}...` : text);
+const quote = (text: string): string => JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}...` : text);
 
-const asDecimal = (value: Value): Decimal => (value instanceof Decimal ? value : expected('decimal', value));
-const asDatetime = (value: Value): Datetime => (value instanceof Datetime ? value : expected('datetime', value));
-const asDuration = (value: Value): Duration => (value instanceof Duration ? value : expected('duration', value));
-const asIp = (value: Value): IpAddress => (value instanceof IpAddress ? value : expected('ipaddr', value));
-const asText = (value: Value): string => (typeof value === 'string' ? value : expected('string', value));
+const asDecimal = (value: Value): Decimal => (value instanceof Decimal ? value : typeError('decimal', value));
+const asDatetime = (value: Value): Datetime => (value instanceof Datetime ? value : typeError('datetime', value));
+const asDuration = (value: Value): Duration => (value instanceof Duration ? value : typeError('duration', value));
+const asIp = (value: Value): IpAddress => (value instanceof IpAddress ? value : typeError('ipaddr', value));
+const asText = (value: Value): string => (typeof value === 'string' ? value : typeError('string', value));
 
-function expected(type: string, value: Value): never {
+function typeError(type: string, value: Value): never {
   return fail(`type error: expected ${type}, got ${typeName(value)}`);
 }
 
@@ -167,9 +167,9 @@ export const EXTENSION_FUNCTIONS: ReadonlyMap<string, ExtensionFunction> = new M
   ['isInRange', binary(isInRange, 'bool')],
   ['datetime', unary((text) => datetime(asText(text)))],
   ['duration', unary((text) => duration(asText(text)))],
-  ['offset', binary((a, b) => new Datetime(checked(asDatetime(a).ms + asDuration(b).ms, 'offset')))],
-  ['durationSince', binary((a, b) => new Duration(checked(asDatetime(a).ms - asDatetime(b).ms, 'durationSince')))],
-  ['toDate', unary((a) => new Datetime(checked(floorDay(asDatetime(a).ms), 'toDate')))],
+  ['offset', binary((a, b) => new Datetime(checkOverflow(asDatetime(a).ms + asDuration(b).ms, 'offset')))],
+  ['durationSince', binary((a, b) => new Duration(checkOverflow(asDatetime(a).ms - asDatetime(b).ms, 'durationSince')))],
+  ['toDate', unary((a) => new Datetime(checkOverflow(floorDay(asDatetime(a).ms), 'toDate')))],
   ['toTime', unary((a) => new Duration(asDatetime(a).ms - floorDay(asDatetime(a).ms)))],
   ['toMilliseconds', unary(toUnit(1n))],
   ['toSeconds', unary(toUnit(1_000n))],
@@ -183,10 +183,10 @@ export function orderable(a: Value, b: Value): readonly [Long, Long] {
   if ((typeof a === 'number' || typeof a === 'bigint') && (typeof b === 'number' || typeof b === 'bigint')) return [a, b];
   if (a instanceof Datetime) return [a.ms, asDatetime(b).ms];
   if (a instanceof Duration) return [a.ms, asDuration(b).ms];
-  if (b instanceof Datetime || b instanceof Duration) return expected(typeName(b), a);
-  return expected('long', typeof a === 'number' || typeof a === 'bigint' ? b : a);
+  if (b instanceof Datetime || b instanceof Duration) return typeError(typeName(b), a);
+  return typeError('long', typeof a === 'number' || typeof a === 'bigint' ? b : a);
 }
 
 export function asSet(value: Value): SetValue {
-  return value instanceof SetValue ? value : expected('set', value);
+  return value instanceof SetValue ? value : typeError('set', value);
 }

@@ -96,7 +96,7 @@ export function createGate(options: PolicyGateOptions): PolicyGate {
   return {
     policy: set.hash,
     explain,
-    appliesTo: (action) => applicable(set, action).length > 0,
+    appliesTo: (action) => applicablePolicies(set, action).length > 0,
     decide: (action) => {
       const full = explain(action);
       onDecision?.(action, full);
@@ -109,7 +109,10 @@ export function cedarAction({ kind, name }: Pick<Action, 'kind' | 'name'>): Enti
   return new EntityRef('Action', kind === 'message' ? name : `do ${name}`);
 }
 
-function applicable(set: PolicySet, action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): readonly CompiledPolicy[] {
+function applicablePolicies(
+  set: PolicySet,
+  action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>,
+): readonly CompiledPolicy[] {
   const policies = policiesFor(set.index, cedarAction(action));
   return action.approvalsOnly === true ? policies.filter(({ approval }) => approval !== null) : policies;
 }
@@ -123,14 +126,14 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   const { set } = options;
   const decisionBase = { id: `${action.kind}/${action.id}`, policy: set.hash };
   const input = toInputRecord(action.input);
-  const done = (decision: Decision, answer: PolicyEvaluation, trims: readonly Trim[] = []): PolicyDecision => {
+  const toPolicyDecision = (decision: Decision, evaluation: PolicyEvaluation, trims: readonly Trim[] = []): PolicyDecision => {
     const halt = set.packs.some(
-      (pack) => pack.haltOnBreach && answer.reasons.some((each) => isBreach(each, pack.name, set.limits)),
+      (pack) => pack.haltOnBreach && evaluation.reasons.some((each) => isBreach(each, pack.name, set.limits)),
     );
-    const policies = answer.reasons;
-    const named =
+    const policies = evaluation.reasons;
+    const withPolicyIds =
       (decision.verdict === 'deny' || decision.verdict === 'ask') && policies.length > 0 ? { ...decision, policies } : decision;
-    return { decision: named, policies, held: answer.held, errors: answer.errors, trims, halt };
+    return { decision: withPolicyIds, policies, held: evaluation.held, errors: evaluation.errors, trims, halt };
   };
   const answer = evaluate(options, action, input);
   if (answer === null) {
@@ -140,29 +143,32 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   const overdue = action.approvalsOnly === true ? [] : set.packs.filter((pack) => action.at >= reviewDue(pack));
   const isGuarded = overdue.some((pack) => [...guardedGroups(pack)].some((group) => isInGroup(set, group, cedarAction(action))));
   if (isGuarded && (options.overdue ?? 'deny') === 'deny')
-    return done({ verdict: 'deny', ...decisionBase, reason: 'review-overdue' }, answer);
-  if (answer.decision === 'allow') return done({ verdict: 'allow', ...decisionBase, reason: 'permitted' }, answer);
-  if (answer.errors.length > 0) return done({ verdict: 'deny', ...decisionBase, reason: 'policy-error' }, answer);
-  const approvalPolicies = applicable(set, action).filter(({ id, approval }) => approval !== null && answer.reasons.includes(id));
+    return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'review-overdue' }, answer);
+  if (answer.decision === 'allow') return toPolicyDecision({ verdict: 'allow', ...decisionBase, reason: 'permitted' }, answer);
+  if (answer.errors.length > 0) return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'policy-error' }, answer);
+  const approvalPolicies = applicablePolicies(set, action).filter(
+    ({ id, approval }) => approval !== null && answer.reasons.includes(id),
+  );
   // Every matching `forbid` only requires approval, or no policy matched at all. `held` lists all matching policies, so any
   // further entry in it is a `permit`.
   if (answer.reasons.length === approvalPolicies.length) {
     const isPermitted =
       answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
-    if (!isPermitted) return done({ verdict: 'deny', ...decisionBase, reason: 'no-permit' }, { ...answer, reasons: [] });
-    if (approvalPolicies.length === 0) return done({ verdict: 'allow', ...decisionBase, reason: 'own-work' }, answer);
+    if (!isPermitted)
+      return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'no-permit' }, { ...answer, reasons: [] });
+    if (approvalPolicies.length === 0) return toPolicyDecision({ verdict: 'allow', ...decisionBase, reason: 'own-work' }, answer);
     const why = [...new Set(approvalPolicies.map(({ approval }) => approval))].join('; ');
-    return done({ verdict: 'ask', ...decisionBase, reason: 'needs-approval', why }, answer);
+    return toPolicyDecision({ verdict: 'ask', ...decisionBase, reason: 'needs-approval', why }, answer);
   }
   const violatedLimits = set.limits.filter((each) => answer.reasons.includes(each.id));
   if (violatedLimits.length < answer.reasons.length)
-    return done({ verdict: 'deny', ...decisionBase, reason: 'forbidden' }, answer);
+    return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'forbidden' }, answer);
   const trimmed = violatedLimits.every((each) => each.trims !== 'nothing') ? trim(set, action, input) : null;
   const after = trimmed === null ? null : evaluate(options, action, trimmed.input);
   if (trimmed === null || after?.decision !== 'allow')
-    return done({ verdict: 'deny', ...decisionBase, reason: 'over-limit' }, answer);
+    return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'over-limit' }, answer);
   return {
-    ...done(
+    ...toPolicyDecision(
       { verdict: 'trim', ...decisionBase, reason: 'over-limit', input: trimmed.input, trims: trimmed.trims },
       answer,
       trimmed.trims,
@@ -211,7 +217,7 @@ function evaluate({ set, capabilities }: PolicyGateOptions, action: PolicyAction
     context,
     entities: set.entities,
   };
-  return decide(set.index, request, applicable(set, action));
+  return decide(set.index, request, applicablePolicies(set, action));
 }
 
 function isInGroup(set: PolicySet, group: PackLimit['group'], action: EntityRef): boolean {
@@ -242,13 +248,17 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
     // Scale the size by the same ratio as the limited field, rounding down.
     if (trims === 'size' && size !== null && value > max) lower('size', size, (size * max) / value, id);
   }
-  const smaller = reductions.get('size');
-  if (smaller !== undefined) {
-    if (smaller.after <= 0n) return null;
+  const sizeReduction = reductions.get('size');
+  if (sizeReduction !== undefined) {
+    if (sizeReduction.after <= 0n) return null;
     for (const field of new Set(limits.filter((each) => each.trims === 'size').map((each) => each.field))) {
       const value = decimalField(field);
       if (value !== null)
-        reductions.set(field, { before: value, after: (value * smaller.after) / smaller.before, limit: smaller.limit });
+        reductions.set(field, {
+          before: value,
+          after: (value * sizeReduction.after) / sizeReduction.before,
+          limit: sizeReduction.limit,
+        });
     }
   }
   if ([...reductions.values()].some(({ after }) => after <= 0n)) return null;

@@ -60,10 +60,10 @@ const LIMIT_KEYS: Readonly<Record<string, LimitRow>> = {
   'checks.max_order_size_notional': ['notional', 'size', 'guarded'],
   'hedging.max_residual_exposure_pct': ['residual_exposure_pct', 'nothing', 'hedging'],
 };
-const SWITCHES = new Set(['checks.require_stop_loss', 'checks.halt_on_breach', 'alerts.breach_page']);
-const TEXTS = new Set(['hedging.fallback_strategy']);
-const NUMBERS = new Set(['alerts.p95_latency_ms_threshold']);
-const HEAD = new Set(['name', 'owner', 'review_cadence_days', 'last_review', 'opa_bundle']);
+const BOOLEAN_KEYS = new Set(['checks.require_stop_loss', 'checks.halt_on_breach', 'alerts.breach_page']);
+const STRING_KEYS = new Set(['hedging.fallback_strategy']);
+const INTEGER_KEYS = new Set(['alerts.p95_latency_ms_threshold']);
+const TOP_LEVEL_KEYS = new Set(['name', 'owner', 'review_cadence_days', 'last_review', 'opa_bundle']);
 const SECTIONS = new Set(['daily_limits', 'per_symbol', 'checks', 'hedging', 'alerts']);
 
 /** Validates a pack. `toml` is the parsed file, with dates as strings. */
@@ -83,7 +83,7 @@ export function readPack(toml: unknown): PackResult {
   if (!Number.isFinite(lastReview)) problems.push('last_review must be a date: write last_review = "2026-11-20"');
 
   // Validates one key, and adds it to `limits`, `settings` or `problems`.
-  const entry = (section: string, key: string, value: unknown, symbol: string | null): void => {
+  const readKey = (section: string, key: string, value: unknown, symbol: string | null): void => {
     const path = `${section}.${key}`;
     const shown = symbol === null ? path : `${section}.${symbol}.${key}`;
     const row = LIMIT_KEYS[path];
@@ -91,26 +91,26 @@ export function readPack(toml: unknown): PackResult {
       const max = tenThousandths(value);
       if (max === null) problems.push(`${shown} must be a non-negative number with at most four decimal places`);
       else limits.push({ id: `${pack ?? ''}/${shown}`, field: row[0], max, symbol, trims: row[1], group: row[2] });
-    } else if (SWITCHES.has(path)) {
+    } else if (BOOLEAN_KEYS.has(path)) {
       if (typeof value === 'boolean') settings[path] = value;
       else problems.push(`${shown} must be true or false`);
-    } else if (TEXTS.has(path) || NUMBERS.has(path)) {
-      if (NUMBERS.has(path) ? isInteger(value) : typeof value === 'string') settings[path] = String(value);
-      else problems.push(`${shown} must be ${NUMBERS.has(path) ? 'a whole number' : 'a string'}`);
+    } else if (STRING_KEYS.has(path) || INTEGER_KEYS.has(path)) {
+      if (INTEGER_KEYS.has(path) ? isInteger(value) : typeof value === 'string') settings[path] = String(value);
+      else problems.push(`${shown} must be ${INTEGER_KEYS.has(path) ? 'a whole number' : 'a string'}`);
     } else problems.push(`${shown} is not a known key and would not be enforced: correct or remove it`);
   };
 
   for (const [key, value] of Object.entries(toml)) {
-    if (HEAD.has(key)) continue;
+    if (TOP_LEVEL_KEYS.has(key)) continue;
     if (!SECTIONS.has(key) || !isTable(value))
       problems.push(`${key} is not a known key and would not be enforced: correct or remove it`);
-    else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) entry(key, inner, each, null);
+    else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
     else {
       if (Object.keys(value).length > SYMBOLS_MAX) problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
       for (const [symbol, table] of Object.entries(value)) {
         if (!isTable(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol))
           problems.push(`per_symbol.${symbol} must be a table with a valid symbol name`);
-        else for (const [inner, each] of Object.entries(table)) entry(key, inner, each, symbol);
+        else for (const [inner, each] of Object.entries(table)) readKey(key, inner, each, symbol);
       }
     }
   }
@@ -128,8 +128,8 @@ export function readPack(toml: unknown): PackResult {
 /** The forbids of a pack, as Cedar text. */
 export function packPolicies(pack: GuardrailPack): string {
   const rules = pack.limits.map(({ id, field, max, symbol, group }) => {
-    const over = `context.input.${field}.greaterThan(decimal("${decimalText(max)}"))`;
-    const when = symbol === null ? over : `context.input.symbol == ${JSON.stringify(symbol)} && ${over}`;
+    const exceedsLimit = `context.input.${field}.greaterThan(decimal("${decimalText(max)}"))`;
+    const when = symbol === null ? exceedsLimit : `context.input.symbol == ${JSON.stringify(symbol)} && ${exceedsLimit}`;
     return `@id(${JSON.stringify(id)})\nforbid (principal, action in Action::"${group}", resource) when { ${when} };`;
   });
   if (pack.requireStopLoss) {

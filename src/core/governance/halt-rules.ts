@@ -88,14 +88,14 @@ export class HaltWatchdog {
   observe(observation: Observed, now: Millis): AutomaticHalt | null {
     if (observation.kind === 'asked')
       return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
-    return observation.kind === 'command' ? this.#command(observation, now) : this.#breach(observation, now);
+    return observation.kind === 'command' ? this.#checkCommand(observation, now) : this.#checkBreach(observation, now);
   }
 
   /**
    * Checks one use of the credential of the operator `by`. `from` is the machine on which it was used now, and `home` is the
    * machine on which it was first used.
    */
-  #command({ by, name, from, home }: Extract<Observed, { kind: 'command' }>, now: Millis): AutomaticHalt | null {
+  #checkCommand({ by, name, from, home }: Extract<Observed, { kind: 'command' }>, now: Millis): AutomaticHalt | null {
     const { times, min, agentsOnly } = this.#rules.commands;
     const freeze = (rule: string, reason: string): AutomaticHalt => ({ level: 'FROZEN', scope: null, rule, reason });
     if (home !== null && from !== home)
@@ -114,7 +114,7 @@ export class HaltWatchdog {
     return freeze('command-rate', `${count} commands of ${by} within a minute, where ${Math.ceil(activity.usual)} are usual`);
   }
 
-  #breach({ breach, scope, source, detail }: Extract<Observed, { kind: 'breach' }>, now: Millis): AutomaticHalt | null {
+  #checkBreach({ breach, scope, source, detail }: Extract<Observed, { kind: 'breach' }>, now: Millis): AutomaticHalt | null {
     const { breaches, within } = this.#rules;
     const rule = (Object.hasOwn(breaches, breach) ? breaches[breach] : breaches['other']) ?? { reports: 1, sources: 1 };
     const key = `${breach} ${scope ?? ''}`;

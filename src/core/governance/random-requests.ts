@@ -67,12 +67,13 @@ interface Constants {
  * Walks Cedar's JSON form and adds every constant to `found`. A number also adds its two neighbours, and a `like` pattern adds
  * one string that matches it.
  */
-function collect(json: unknown, found: Constants): void {
+function collectConstants(json: unknown, found: Constants): void {
   if (typeof json !== 'object' || json === null) return;
   for (const [name, each] of Object.entries(json)) {
-    const called = EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : firstStringArgument(each);
-    if (called !== null) addTo(found.extensions, name === 'ip' ? 'ipaddr' : name, called);
-    if (name === 'Value' && typeof each === 'number') for (const near of [each - 1, each, each + 1]) found.longs.add(near);
+    const extensionArgument = EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : firstStringArgument(each);
+    if (extensionArgument !== null) addTo(found.extensions, name === 'ip' ? 'ipaddr' : name, extensionArgument);
+    if (name === 'Value' && typeof each === 'number')
+      for (const neighbour of [each - 1, each, each + 1]) found.longs.add(neighbour);
     if (name === 'Value' && typeof each === 'string') found.texts.add(each);
     if (name === 'pattern' && Array.isArray(each))
       found.texts.add(
@@ -80,7 +81,7 @@ function collect(json: unknown, found: Constants): void {
       );
     const { type, id } = (each ?? {}) as Partial<Uid>;
     if (typeof type === 'string' && typeof id === 'string') found.uids.set(`${type}\0${id}`, { type, id });
-    collect(each, found);
+    collectConstants(each, found);
   }
 }
 
@@ -104,8 +105,8 @@ export function randomRequests(
   random: Random,
 ): (() => RandomRequest) | null {
   const found: Constants = { longs: new Set([0, 1]), texts: new Set(['', 'other']), uids: new Map(), extensions: new Map() };
-  collect(policies, found);
-  collect(entities, found);
+  collectConstants(policies, found);
+  collectConstants(entities, found);
   for (const [name, each] of Object.entries(EXTENSIONS)) for (const value of each) addTo(found.extensions, name, value);
   const root = (schema as Readonly<Record<string, Namespace>>)[''] ?? {};
   const actions = Object.entries(root.actions ?? {}).flatMap(([id, { appliesTo }]) => {
@@ -144,21 +145,24 @@ export function randomRequests(
     return Object.fromEntries(present.map(([name, each]) => [name, value(each, depth)]));
   };
   // Generates random attributes and parents for an entity. The list is empty if its type is undeclared or an enumeration.
-  const data = (uid: Uid): readonly unknown[] => {
+  const randomEntityData = (uid: Uid): readonly unknown[] => {
     const shape = root.entityTypes?.[uid.type];
     if (shape === undefined || shape.enum !== undefined) return [];
-    const above = (shape.memberOfTypes ?? [])
+    const parents = (shape.memberOfTypes ?? [])
       .filter(() => random.below(4) > 0)
       .map(entity)
       .filter((each) => each.type !== uid.type);
-    return [{ uid, attrs: record(shape.shape, 0), parents: above }];
+    return [{ uid, attrs: record(shape.shape, 0), parents }];
   };
 
   return () => {
     const { id, principals, resources, context } = pick(actions);
     const [principal, resource] = [entity(pick(principals)), entity(pick(resources))];
-    const own = uidKey(principal) === uidKey(resource) ? data(principal) : [...data(principal), ...data(resource)];
-    return { principal, action: { type: 'Action', id }, resource, context: record(context, 0), entities: own };
+    const requestEntities =
+      uidKey(principal) === uidKey(resource)
+        ? randomEntityData(principal)
+        : [...randomEntityData(principal), ...randomEntityData(resource)];
+    return { principal, action: { type: 'Action', id }, resource, context: record(context, 0), entities: requestEntities };
   };
 }
 

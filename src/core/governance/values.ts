@@ -88,30 +88,30 @@ export class IpAddress {
   }
 }
 
-type Plain = boolean | Long | string;
+type Primitive = boolean | Long | string;
 
 /** An unordered set without duplicates. Primitives are stored directly, and other values under their canonical text. */
 export class SetValue {
-  readonly #plain = new Set<Plain>();
-  readonly #rest = new Map<string, Value>();
+  readonly #primitives = new Set<Primitive>();
+  readonly #objects = new Map<string, Value>();
   constructor(members: Iterable<Value>) {
     for (const each of members) {
-      if (typeof each === 'object') this.#rest.set(canonicalValueKey(each), each);
-      else this.#plain.add(each);
+      if (typeof each === 'object') this.#objects.set(canonicalValueKey(each), each);
+      else this.#primitives.add(each);
     }
   }
 
   get size(): number {
-    return this.#plain.size + this.#rest.size;
+    return this.#primitives.size + this.#objects.size;
   }
 
   has(value: Value): boolean {
-    return typeof value === 'object' ? this.#rest.has(canonicalValueKey(value)) : this.#plain.has(value);
+    return typeof value === 'object' ? this.#objects.has(canonicalValueKey(value)) : this.#primitives.has(value);
   }
 
   *[Symbol.iterator](): Generator<Value> {
-    yield* this.#plain;
-    yield* this.#rest.values();
+    yield* this.#primitives;
+    yield* this.#objects.values();
   }
 }
 

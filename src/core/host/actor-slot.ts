@@ -18,19 +18,26 @@ export class ActorSlot {
   /** If `journaled` is set, the ids that each input generates are recorded for the journal. */
   constructor(
     actor: Actor,
-    of: { readonly random: Random; readonly host: string; readonly incarnation: number },
+    identity: { readonly random: Random; readonly host: string; readonly incarnation: number },
     nextId: () => Id,
     journaled: boolean,
   ) {
-    const drawn = (): Id => {
+    const nextRecordedId = (): Id => {
       const id = nextId();
       this.#ids.push(id);
       return id;
     };
-    const draw = journaled ? drawn : nextId;
+    const generateId = journaled ? nextRecordedId : nextId;
     this.room = actor;
-    this.#context = { now: 0, random: of.random, nextId: draw, host: of.host, incarnation: of.incarnation, causation: null };
-    this.#collector = new Collector(actor.name, actor.recordVersion, draw);
+    this.#context = {
+      now: 0,
+      random: identity.random,
+      nextId: generateId,
+      host: identity.host,
+      incarnation: identity.incarnation,
+      causation: null,
+    };
+    this.#collector = new Collector(actor.name, actor.recordVersion, generateId);
     this.#journaled = journaled;
   }
 

@@ -48,8 +48,8 @@ export class Admission {
   /** The last lookup, cached because each message needs its target several times. */
   #lastType = '';
   #lastTarget: Target | undefined = undefined;
-  readonly #own: string;
-  readonly #within: string;
+  readonly #hostAddress: string;
+  readonly #addressPrefix: string;
   /** The halt scopes that cover this whole host. */
   readonly #scopes: readonly string[];
   readonly halts: HaltRecords;
@@ -59,16 +59,16 @@ export class Admission {
    * already accepted.
    */
   readonly startingWork: Set<string> = new Set();
-  readonly #readAgain: () => void;
+  readonly #rereadHalts: () => void;
 
   /** The last argument is called to reread the list of halts when the host finds that it has missed one. */
-  constructor(options: HostOptions, halts: HaltRecords, readAgain: () => void) {
+  constructor(options: HostOptions, halts: HaltRecords, rereadHalts: () => void) {
     this.#options = options;
-    this.#own = `host:${options.realm}/${options.host}`;
-    this.#within = `${this.#own}/`;
+    this.#hostAddress = `host:${options.realm}/${options.host}`;
+    this.#addressPrefix = `${this.#hostAddress}/`;
     this.#scopes = withAncestors(['global', `host/${options.host}`, ...(options.scopes ?? [])]);
     this.halts = halts;
-    this.#readAgain = readAgain;
+    this.#rereadHalts = rereadHalts;
   }
 
   register(contract: Contract, room: string): void {
@@ -86,7 +86,7 @@ export class Admission {
 
   /** Whether this host accepts messages that are addressed to `audience`. */
   hears(audience: string): boolean {
-    if (audience === this.#own || audience.startsWith(this.#within)) return true;
+    if (audience === this.#hostAddress || audience.startsWith(this.#addressPrefix)) return true;
     const { hears, directory } = this.#options;
     if (directory !== undefined && audience.startsWith('agent:')) return this.agents.has(audience);
     return hears === undefined ? !audience.startsWith('host:') : hears(audience);
@@ -97,17 +97,20 @@ export class Admission {
    * which has a new time, and is null for a local message, which has no signature.
    */
   admit(envelope: Envelope, now: Millis, signed: Envelope | null = envelope): Admitted {
-    const verified = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
-    if (verified !== null) return { ok: false, refusal: verified, authentic: false };
+    const signatureRefusal = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
+    if (signatureRefusal !== null) return { ok: false, refusal: signatureRefusal, authentic: false };
     const target = this.#targets.get(envelope.type);
     if (target === undefined) return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
     // `place` names the host to which the sender routed an agent's message. Such a message is admitted even if the agent has left
     // this host, because it may be a duplicate of a message that was handled here. The move is checked after deduplication.
-    if (envelope.place?.host !== this.#own && !this.hears(envelope.audience)) {
-      return rejected('not-for-me', `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#own}`);
+    if (envelope.place?.host !== this.#hostAddress && !this.hears(envelope.audience)) {
+      return rejected(
+        'not-for-me',
+        `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#hostAddress}`,
+      );
     }
-    const late = outOfTime(envelope, now);
-    if (late !== null) return { ok: false, refusal: late, authentic: true };
+    const timeRefusal = outOfTime(envelope, now);
+    if (timeRefusal !== null) return { ok: false, refusal: timeRefusal, authentic: true };
     const { contract, room, namesSender } = target;
     if (envelope.ttl < contract.ttlMin || envelope.ttl > contract.ttlMax) {
       return rejected(
@@ -121,10 +124,10 @@ export class Admission {
         return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
       const projected = projectMessage(contract, envelope.data);
       if (projected.ok) return checkSender({ ...envelope, data: projected.value }, room, namesSender);
-      const under = envelope.dataschema.slice(0, 12);
+      const hashPrefix = envelope.dataschema.slice(0, 12);
       return rejected(
         'invalid',
-        `${envelope.type}, sent with contract hash ${under}, does not match its contract: ${projected.findings.join('; ')}`,
+        `${envelope.type}, sent with contract hash ${hashPrefix}, does not match its contract: ${projected.findings.join('; ')}`,
       );
     }
     if (contract.check(envelope.data)) return checkSender(envelope, room, namesSender);
@@ -147,7 +150,7 @@ export class Admission {
           : `${envelope.type} needs an approval issued under the active policy ${gate.policy}: request a new approval`;
       return { ok: false, refusal: { reason: 'denied', detail }, decision: null };
     }
-    return this.#decided(envelope, check, messageAction(envelope, now, retried));
+    return this.#applyDecision(envelope, check, messageAction(envelope, now, retried));
   }
 
   /** On the sending side: asks the gate about a gated message, and attaches the approval that the receiver requires. */
@@ -157,9 +160,9 @@ export class Admission {
       const detail = `${envelope.type} cannot be sent: it requires approval, but this host has no policy gate`;
       return { ok: false, refusal: { reason: 'denied', detail }, decision: null };
     }
-    const asked = this.#decided(envelope, check, messageAction(envelope, now, retried));
-    if (!asked.ok || asked.decision === null) return asked;
-    return { ...asked, envelope: { ...asked.envelope, approvals: [...envelope.approvals, approvalText(asked.decision)] } };
+    const gated = this.#applyDecision(envelope, check, messageAction(envelope, now, retried));
+    if (!gated.ok || gated.decision === null) return gated;
+    return { ...gated, envelope: { ...gated.envelope, approvals: [...envelope.approvals, approvalText(gated.decision)] } };
   }
 
   /** Returns the gate's decision. The action is denied if there is no gate, or if the gate throws. */
@@ -183,7 +186,7 @@ export class Admission {
     const { halt, clock } = this.#options;
     if (halt === undefined) return null;
     const lease = halt.lease();
-    if (lease !== null && lease.epoch > this.halts.epoch) this.#readAgain();
+    if (lease !== null && lease.epoch > this.halts.epoch) this.#rereadHalts();
     return this.halts.refusal(this.scopes(scopes), phase, lease, clock.monotonic());
   }
 
@@ -200,7 +203,7 @@ export class Admission {
     return more.length === 0 ? this.#scopes : withAncestors([...this.#scopes, ...more]);
   }
 
-  #decided(envelope: Envelope, check: (data: unknown) => boolean, action: Action): Gated {
+  #applyDecision(envelope: Envelope, check: (data: unknown) => boolean, action: Action): Gated {
     const decision = this.decide(action);
     if (decision.verdict === 'deny' || decision.verdict === 'ask')
       return { ok: false, refusal: denied(action, decision), decision };

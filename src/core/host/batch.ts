@@ -17,7 +17,7 @@ import type {
 
 // A quarter of a frame, the unit of transmission between hosts, so that four records fit into one.
 export const RECORD_BYTES_MAX: number = 256 * 1024;
-const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
+const HOST_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
 export const HOST_RECORD_VERSION = 1;
 const LINEAR_SEARCH_MAX = 8; // up to this many writes are searched linearly; most turns have fewer
 
@@ -112,9 +112,9 @@ class Entry implements LedgerDraft {
 export class Writes {
   readonly list: RecordWrite[] = [];
   /** By key: the index of the last write with that key. Built once there are more than `LINEAR_SEARCH_MAX`. */
-  #places: Map<string, number> | null = null;
+  #lastIndexByKey: Map<string, number> | null = null;
   /** For each index in `list`, the index of the previous write that has the same key but another actor or table, or -1. */
-  readonly #before: number[] = [];
+  readonly #previousIndex: number[] = [];
   readonly #observer: WriteObserver | null;
 
   constructor(observer: WriteObserver | null = null) {
@@ -141,20 +141,20 @@ export class Writes {
 
   /** Returns the index of the record's write. If there is none, returns -1 and indexes the write that the caller then appends. */
   #lookUp(actor: string, table: string, key: string): number {
-    if (this.#places === null) {
-      this.#places = new Map();
-      for (let at = 0; at < this.list.length; at++) this.#note(this.#places, this.list[at]!.key, at);
+    if (this.#lastIndexByKey === null) {
+      this.#lastIndexByKey = new Map();
+      for (let at = 0; at < this.list.length; at++) this.#addToIndex(this.#lastIndexByKey, this.list[at]!.key, at);
     }
-    for (let at = this.#places.get(key) ?? -1; at >= 0; at = this.#before[at]!) {
+    for (let at = this.#lastIndexByKey.get(key) ?? -1; at >= 0; at = this.#previousIndex[at]!) {
       const write = this.list[at]!;
       if (write.table === table && write.room === actor) return at;
     }
-    this.#note(this.#places, key, this.list.length);
+    this.#addToIndex(this.#lastIndexByKey, key, this.list.length);
     return -1;
   }
 
-  #note(places: Map<string, number>, key: string, at: number): void {
-    this.#before[at] = places.get(key) ?? -1;
+  #addToIndex(places: Map<string, number>, key: string, at: number): void {
+    this.#previousIndex[at] = places.get(key) ?? -1;
     places.set(key, at);
   }
 }
@@ -203,7 +203,7 @@ export class Batch {
 
   /** Like `put`, for the host's own records, whose canonical JSON is already known and may be larger. */
   putText(actor: string, version: number, table: string, key: string, value: string): void {
-    checkOwn(actor, table, key, value);
+    checkHostRecordSize(actor, table, key, value);
     this.writes.set(actor, version, table, key, value);
   }
 
@@ -217,7 +217,7 @@ export class Batch {
   }
 }
 
-function checkOwn(actor: string, table: string, key: string, value: string): void {
-  if (value.length > OWN_RECORD_CHARS_MAX)
-    assert(false, `record ${actor}/${table}/${key} has ${value.length} characters, the limit is ${OWN_RECORD_CHARS_MAX}`);
+function checkHostRecordSize(actor: string, table: string, key: string, value: string): void {
+  if (value.length > HOST_RECORD_CHARS_MAX)
+    assert(false, `record ${actor}/${table}/${key} has ${value.length} characters, the limit is ${HOST_RECORD_CHARS_MAX}`);
 }

@@ -27,7 +27,7 @@ export interface ReadResult<T> {
 /** `T` identifies the reader that is waiting for a result. */
 export class ColdReads<T> {
   readonly #store: Store;
-  readonly #answered: (error: StoreError | null) => void;
+  readonly #onAnswered: (error: StoreError | null) => void;
   /** By actor and table. */
   readonly #overlays = new Map<string, Map<string, Overlay>>();
   /**
@@ -41,12 +41,12 @@ export class ColdReads<T> {
    * Durable writes that must stay in the overlay for now, because reads that were requested earlier may have missed them. They
    * are removed once `afterReads` reads have been handled.
    */
-  readonly #retiring: { readonly writes: readonly RecordWrite[]; readonly afterReads: number }[] = [];
+  readonly #awaitingRemoval: { readonly writes: readonly RecordWrite[]; readonly afterReads: number }[] = [];
 
-  /** `answered` is called when `next` may have a result, or when the store has failed. */
-  constructor(store: Store, tables: readonly TableName[], answered: (error: StoreError | null) => void) {
+  /** `onAnswered` is called when `next` may have a result, or when the store has failed. */
+  constructor(store: Store, tables: readonly TableName[], onAnswered: (error: StoreError | null) => void) {
     this.#store = store;
-    this.#answered = answered;
+    this.#onAnswered = onAnswered;
     for (const [actor, table] of tables) {
       const overlays = this.#overlays.get(actor) ?? new Map<string, Overlay>();
       this.#overlays.set(actor, overlays.set(table, new HighChurnMap()));
@@ -64,8 +64,8 @@ export class ColdReads<T> {
 
   /** Call when these writes have become durable. */
   durable(writes: readonly RecordWrite[]): void {
-    this.#retiring.push({ writes, afterReads: this.#requested });
-    this.#retire();
+    this.#awaitingRemoval.push({ writes, afterReads: this.#requested });
+    this.#pruneOverlay();
   }
 
   request(query: StoreQuery, reader: T): void {
@@ -80,24 +80,24 @@ export class ColdReads<T> {
     const reads: Read<T>[] = [];
     const queries: StoreQuery[] = [];
     for (const read of this.#unsent) {
-      const query = this.#remainder(read);
+      const query = this.#remainingQuery(read);
       read.isAnswered = query === null;
       if (query === null) continue;
       reads.push(read);
       queries.push(query);
     }
-    if (reads.length < this.#unsent.length) this.#answered(null);
+    if (reads.length < this.#unsent.length) this.#onAnswered(null);
     this.#unsent = [];
     if (reads.length === 0) return;
     this.#store.readRecords(queries, (error, answers) => {
-      if (error !== null) return this.#answered(error);
+      if (error !== null) return this.#onAnswered(error);
       for (const [i, read] of reads.entries()) {
         const rows = answers[i]!;
         read.rows = read.rows.length === 0 ? rows : [...read.rows, ...rows];
         read.isComplete = 'keys' in read.query || rows.length < read.query.limit;
         read.isAnswered = true;
       }
-      this.#answered(null);
+      this.#onAnswered(null);
     });
   }
 
@@ -106,19 +106,19 @@ export class ColdReads<T> {
     if (this.#handled === this.#requested) return null;
     const read = this.#reads.get(this.#handled)!;
     if (!read.isAnswered) return null;
-    const records = this.#current(read);
+    const records = this.#applyOverlay(read);
     if (records === null) {
       read.isAnswered = false;
       this.#unsent.push(read);
       return null;
     }
     this.#reads.delete(this.#handled++);
-    this.#retire();
+    this.#pruneOverlay();
     return { reader: read.reader, records };
   }
 
   /** The part of a read that the store still has to answer, or null if the overlay has all requested records. */
-  #remainder(read: Read<T>): StoreQuery | null {
+  #remainingQuery(read: Read<T>): StoreQuery | null {
     const { query, rows } = read;
     if (!('keys' in query)) return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
     const overlay = this.#overlay(query.room, query.table)!;
@@ -132,7 +132,7 @@ export class ColdReads<T> {
    * Applies the overlay to the rows from the store. Returns null if newer deletions have made a page too short although the store
    * has more rows, so that the read must continue.
    */
-  #current({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
+  #applyOverlay({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
     const overlay = this.#overlay(query.room, query.table)!;
     const found = new Map<string, RecordWrite>();
     for (const row of rows) found.set(row.key, row);
@@ -145,9 +145,9 @@ export class ColdReads<T> {
     return isComplete || records.length >= query.limit ? records.slice(0, query.limit) : null;
   }
 
-  #retire(): void {
-    while (this.#retiring.length > 0 && this.#retiring[0]!.afterReads <= this.#handled) {
-      for (const write of this.#retiring.shift()!.writes) {
+  #pruneOverlay(): void {
+    while (this.#awaitingRemoval.length > 0 && this.#awaitingRemoval[0]!.afterReads <= this.#handled) {
+      for (const write of this.#awaitingRemoval.shift()!.writes) {
         const overlay = this.#overlay(write.room, write.table);
         if (overlay?.get(write.key) === write) overlay.delete(write.key);
       }

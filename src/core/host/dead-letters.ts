@@ -33,7 +33,7 @@ export class DeadLetters {
   }
 
   load(letter: host.DeadLetter, chars: number): void {
-    this.#keep(letter, chars);
+    this.#addToMemory(letter, chars);
     this.#unverified.add(letter.key);
   }
 
@@ -41,10 +41,10 @@ export class DeadLetters {
    * Checks that a letter which was loaded from the store matches its ledger entry. Returns a refusal that names the difference,
    * or null if they match. The callback returns the body of the letter's latest ledger entry.
    */
-  findTampering(letter: host.DeadLetter, witnessed: (key: string) => Json | null): Refusal | null {
+  findTampering(letter: host.DeadLetter, findLedgerEntry: (key: string) => Json | null): Refusal | null {
     const { key, kind } = letter;
     if (!this.#unverified.has(key)) return null;
-    const entry = witnessed(key) as Partial<Record<string, Json>> | null;
+    const entry = findLedgerEntry(key) as Partial<Record<string, Json>> | null;
     // Compare only the fields that the entry has, because earlier versions of Skein wrote fewer.
     const differs = Object.entries(attestedFields(letter)).filter(
       ([name, value]) => entry?.[name] !== undefined && entry[name] !== value,
@@ -90,34 +90,34 @@ export class DeadLetters {
     const text = canonicalJson(letter);
     this.remove(key, batch);
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, text);
-    this.#keep(letter, text.length);
+    this.#addToMemory(letter, text.length);
     const body = { letter: key, ...attestedFields(letter), reason: last.reason, detail: last.detail };
     batch.audit({ kind: 'input.refused', body }, id(), host.letterMessageId(letter), now);
     batch.measures.push({ name: 'skein_host_dead_letters_total', value: 1 });
     for (const [oldest, { letter: old }] of this.#letters) {
       if ((this.#letters.size <= LETTERS_MAX && this.#chars <= CHARS_MAX) || oldest === key) break;
       this.remove(oldest, batch);
-      const gone = {
+      const eviction = {
         letter: oldest,
         type: old.type,
         reason: 'overloaded',
         detail: 'evicted to make space for newer dead letters',
       };
-      batch.audit({ kind: 'input.refused', body: gone }, id(), host.letterMessageId(old), now);
+      batch.audit({ kind: 'input.refused', body: eviction }, id(), host.letterMessageId(old), now);
     }
   }
 
-  #keep(letter: host.DeadLetter, chars: number): void {
+  #addToMemory(letter: host.DeadLetter, chars: number): void {
     this.#letters.set(letter.key, { letter, chars });
     this.#chars += chars;
   }
 
   remove(key: string, batch: Batch): void {
-    const held = this.#letters.get(key);
-    if (held === undefined) return;
+    const stored = this.#letters.get(key);
+    if (stored === undefined) return;
     this.#unverified.delete(key);
     this.#letters.delete(key);
-    this.#chars -= held.chars;
+    this.#chars -= stored.chars;
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, null);
   }
 
@@ -127,10 +127,10 @@ export class DeadLetters {
    */
   revoked(actor: string, idempotencyKey: string): readonly string[] {
     // This cannot match inside a string value, where the quotes would be escaped.
-    const named = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`;
+    const keyJson = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`;
     const all = [...this.#letters.values()].map(({ letter }) => letter);
     return all
-      .filter((each) => each.kind === 'out' && each.room === actor && each.bytes?.includes(named) === true)
+      .filter((each) => each.kind === 'out' && each.room === actor && each.bytes?.includes(keyJson) === true)
       .map(({ key }) => key);
   }
 
@@ -139,10 +139,10 @@ export class DeadLetters {
     let chars = 0;
     for (const key of [...this.#letters.keys()].toSorted()) {
       if (after !== null && key <= after) continue;
-      const held = this.#letters.get(key)!;
-      chars += held.chars;
+      const stored = this.#letters.get(key)!;
+      chars += stored.chars;
       if (letters.length === PAGE_MAX || (letters.length > 0 && chars > PAGE_CHARS_MAX)) break;
-      letters.push(held.letter);
+      letters.push(stored.letter);
     }
     return { kind: 'dead-letters', letters, total: this.#letters.size };
   }

@@ -87,8 +87,8 @@ export class Dedupe {
   loadLegacy(record: string, value: Json, now: Millis, batch: Batch): void {
     const { key, until, result = null, agent = null } = value as { key: string; until: Millis; result?: string; agent?: string };
     this.#hasOlderKeys = true;
-    const state = this.#stored(until, batch);
-    if (!key.startsWith('["') && until > state.bareUntil) this.#save({ ...state, bareUntil: until }, batch);
+    const state = this.#ensureState(until, batch);
+    if (!key.startsWith('["') && until > state.bareUntil) this.#saveState({ ...state, bareUntil: until }, batch);
     // An agent's keys are converted at once, because the agent may move at any time, and its keys are then read from the store.
     if (agent !== null) {
       this.inherit({ key, until, result }, agent, now, batch);
@@ -108,11 +108,11 @@ export class Dedupe {
    */
   lookUp(identityKey: string, idempotencyKey: string, now: Millis): Lookup {
     const mayBeBare = this.#state !== null && now < this.#state.bareUntil && !idempotencyKey.startsWith('["');
-    return new Lookup(identityKey, this.#use(identityKey), mayBeBare ? this.#use(idempotencyKey) : null);
+    return new Lookup(identityKey, this.#acquireSlot(identityKey), mayBeBare ? this.#acquireSlot(idempotencyKey) : null);
   }
 
   /** Records that the message was handled. Release the lookup once the batch is durable. */
-  take(
+  recordHandled(
     { deed: identityKey, slot }: Lookup,
     ttl: Millis,
     result: string | null,
@@ -126,11 +126,11 @@ export class Dedupe {
     if (agent !== null) this.#writeForAgent(agent, slot.name, identityKey, slot.kept, batch);
   }
 
-  /** Ends a lookup. `wasTaken` means that `take` was called with it, and that its write is now durable. */
+  /** Ends a lookup. `wasTaken` means that `recordHandled` was called with it, and that its write is now durable. */
   release({ slot, bare }: Lookup, wasTaken: boolean): void {
     if (wasTaken) slot.isPending = false;
-    this.#drop(slot);
-    if (bare !== null) this.#drop(bare);
+    this.#releaseSlot(slot);
+    if (bare !== null) this.#releaseSlot(bare);
   }
 
   /** Stores a key that another host handled for an agent that moves here. */
@@ -157,10 +157,10 @@ export class Dedupe {
   flush(): void {
     if (this.#unrequested.length === 0) return;
     // A slot without users belongs to a message that was refused.
-    const unasked = this.#unrequested.filter(({ users }) => users > 0);
+    const toRead = this.#unrequested.filter(({ users }) => users > 0);
     this.#unrequested = [];
-    for (let at = 0; at < unasked.length; at += READ_RECORDS_MAX) {
-      const slots = unasked.slice(at, at + READ_RECORDS_MAX);
+    for (let at = 0; at < toRead.length; at += READ_RECORDS_MAX) {
+      const slots = toRead.slice(at, at + READ_RECORDS_MAX);
       this.#options.read({ room: host.HOST_ACTOR, table: KEYS_TABLE, keys: slots.map(({ name }) => name) }, (records) => {
         const found = new Map(records.map(({ key, value }) => [key, parseStoredKey(value)]));
         for (const slot of slots) if (slot.kept === undefined) slot.kept = found.get(slot.name) ?? null;
@@ -174,7 +174,7 @@ export class Dedupe {
       for (const { record, slot } of this.#legacy.splice(-CONVERT_PER_TURN)) {
         remove(LEGACY_KEYS_TABLE, record, batch);
         if (isUnexpired(slot.kept, now)) this.#write(slot.name, slot.kept!, batch);
-        this.#drop(slot);
+        this.#releaseSlot(slot);
       }
       return true;
     }
@@ -191,16 +191,16 @@ export class Dedupe {
         for (const { key } of expired) remove(KEYS_TABLE, key, batch);
         if (records.length < SWEEP_PAGE) {
           this.#isSweeping = false;
-          return this.#save({ ...this.#state!, sweepAt: now + SWEEP_EVERY, sweptTo: '' }, batch);
+          return this.#saveState({ ...this.#state!, sweepAt: now + SWEEP_EVERY, sweptTo: '' }, batch);
         }
         const sweptTo = records.at(-1)!.key;
-        if (expired.length > 0) this.#save({ ...this.#state!, sweptTo }, batch);
+        if (expired.length > 0) this.#saveState({ ...this.#state!, sweptTo }, batch);
         this.#sweep(sweptTo);
       },
     );
   }
 
-  #use(key: string): Slot {
+  #acquireSlot(key: string): Slot {
     const name = this.#recordKey(key);
     let slot = this.#slots.get(name);
     if (slot === undefined) {
@@ -213,7 +213,7 @@ export class Dedupe {
     return slot;
   }
 
-  #drop(slot: Slot): void {
+  #releaseSlot(slot: Slot): void {
     slot.users -= 1;
     if (slot.users > 0) return;
     this.#slots.delete(slot.name);
@@ -221,7 +221,7 @@ export class Dedupe {
   }
 
   #write(name: string, { until, result }: StoredKey, batch: Batch): void {
-    this.#stored(until, batch);
+    this.#ensureState(until, batch);
     const text = result === null ? `{"until":${until}}` : canonicalJson({ result, until });
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, name, text);
   }
@@ -234,12 +234,12 @@ export class Dedupe {
    * Returns the state, and stores an initial state if this is the first key. The first sweep is then due at `until`, when that
    * key expires.
    */
-  #stored(until: Millis, batch: Batch): State {
-    if (this.#state === null) this.#save({ secret: this.#secrets().text, sweepAt: until, sweptTo: '', bareUntil: 0 }, batch);
+  #ensureState(until: Millis, batch: Batch): State {
+    if (this.#state === null) this.#saveState({ secret: this.#secrets().text, sweepAt: until, sweptTo: '', bareUntil: 0 }, batch);
     return this.#state!;
   }
 
-  #save(state: State, batch: Batch): void {
+  #saveState(state: State, batch: Batch): void {
     this.#state = state;
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_STATE_TABLE, 'state', { ...state });
   }

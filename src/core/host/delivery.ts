@@ -58,7 +58,7 @@ export class Delivery {
     let envelope = original;
     if (gated) {
       const approved = this.#admission.approve(original, contract, now, false);
-      this.#decided(original.id, approved, now, batch);
+      this.#auditDecision(original.id, approved, now, batch);
       if (!approved.ok) {
         const { id, type, source, audience } = original;
         const bytes = JSON.stringify(original);
@@ -84,8 +84,8 @@ export class Delivery {
       return;
     }
     const text = envelope.data === draft.data ? send.data : canonicalJson(envelope.data);
-    if (local) send.local = this.#toActor(envelope, text, batch);
-    else send.pending = this.#dispatch(envelope, room, sendOrderingKey(send), gated, [], text, batch);
+    if (local) send.local = this.#storeLocalMessage(envelope, text, batch);
+    else send.pending = this.#addToOutbox(envelope, room, sendOrderingKey(send), gated, [], text, batch);
   }
 
   /** Withdraws the actor's earlier messages with this idempotency key from the outbox and from the dead letters. */
@@ -106,7 +106,7 @@ export class Delivery {
   }
 
   /** The message stays in the table `outbox` until its actor has handled it. */
-  #toActor(envelope: Envelope, data: string, batch: Batch): Message {
+  #storeLocalMessage(envelope: Envelope, data: string, batch: Batch): Message {
     const outbox = String((this.#outboxNext += 1)).padStart(16, '0');
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, canonicalMessage(envelope, data));
     return new Message(envelope, outbox, null, null);
@@ -168,16 +168,16 @@ export class Delivery {
     // trimmed data.
     const risk = letter.gated ? 'gated' : 'open';
     const approved = this.#admission.approve(original, { risk, check: () => false }, now, true);
-    this.#decided(original.id, approved, now, batch);
+    this.#auditDecision(original.id, approved, now, batch);
     if (!approved.ok) return approved.refusal;
     this.#letters.remove(letter.key, batch);
     const { room, order, gated, history } = letter;
     const { envelope } = approved;
     if (this.#isLocal(envelope)) {
-      enqueue(this.#toActor(envelope, canonicalJson(envelope.data), batch));
+      enqueue(this.#storeLocalMessage(envelope, canonicalJson(envelope.data), batch));
       return null;
     }
-    const pending = this.#dispatch(envelope, room, order, gated, history, canonicalJson(original.data), batch);
+    const pending = this.#addToOutbox(envelope, room, order, gated, history, canonicalJson(original.data), batch);
     if (pending !== null) batch.after.push({ run: () => this.#peers.transmit(pending) });
     return null;
   }
@@ -186,7 +186,7 @@ export class Delivery {
    * Adds a message to the outbox for other hosts. Returns its entry if it may be sent once the batch is durable, or null if it
    * waits for an earlier message with the same ordering key.
    */
-  #dispatch(
+  #addToOutbox(
     envelope: Envelope,
     room: string,
     order: string | null,
@@ -199,7 +199,7 @@ export class Delivery {
     return isFirst ? pending : null;
   }
 
-  #decided(id: Id, { decision }: Gated, now: Millis, batch: Batch): void {
+  #auditDecision(id: Id, { decision }: Gated, now: Millis, batch: Batch): void {
     if (decision !== null) batch.auditText('decision', decisionText(id, decision), this.#nextId(), id, now);
   }
 }

@@ -22,7 +22,7 @@ export const ACTIVITIES_MAX = 4096; // in flight or queued; an intent beyond it 
 const TABLE = 'activity';
 
 /** An intent as it is stored. */
-type Stored = ActivityRequest & { readonly cancelled?: true };
+type StoredIntent = ActivityRequest & { readonly cancelled?: true };
 
 const UNKNOWN: Outcome = {
   status: 'unknown',
@@ -38,17 +38,17 @@ const OVERLOADED: Outcome = {
 export class EffectAdapter {
   readonly #options: HostOptions;
   readonly #admission: () => Admission;
-  readonly #settled: (flight: InFlight, outcome: Outcome) => void;
+  readonly #onOutcome: (flight: InFlight, outcome: Outcome) => void;
   readonly #inFlight = new HighChurnMap<string, InFlight>();
   /** The attempts that the runtime still runs, by key and fence, including those that no actor waits for any more. */
   readonly #running = new HighChurnMap<string, InFlight>();
   /** The activities that were in flight before a reload, until the records show which of them continue. */
   readonly #inherited = new Map<string, InFlight>();
 
-  constructor(options: HostOptions, admission: () => Admission, settled: (flight: InFlight, outcome: Outcome) => void) {
+  constructor(options: HostOptions, admission: () => Admission, onOutcome: (flight: InFlight, outcome: Outcome) => void) {
     this.#options = options;
     this.#admission = admission;
-    this.#settled = settled;
+    this.#onOutcome = onOutcome;
   }
 
   /**
@@ -95,17 +95,17 @@ export class EffectAdapter {
     const actions: (() => void)[] = [];
     for (const order of batch.orders) {
       const { at } = order;
-      const present = this.#inFlight.get(at);
+      const current = this.#inFlight.get(at);
       if (order.kind === 'cancel') {
-        if (present === undefined) continue;
-        present.prevented = NOT_STARTED;
+        if (current === undefined) continue;
+        current.prevented = NOT_STARTED;
         // Store the cancellation, so that a crash before the outcome does not restart the activity.
-        const cancelled = { ...present.request, cancelled: true };
+        const cancelled = { ...current.request, cancelled: true };
         put(batch, at, canonicalJson(cancelled));
-        actions.push(() => this.cancel(present));
+        actions.push(() => this.cancel(current));
         continue;
       }
-      if (present !== undefined) actions.push(() => this.cancel(present));
+      if (current !== undefined) actions.push(() => this.cancel(current));
       const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
       this.#track(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
@@ -143,12 +143,12 @@ export class EffectAdapter {
    * again if that is safe, and an at-most-once activity (`once`) gets the outcome `unknown`. `findFailure` returns a refusal if
    * this activity's outcome keeps making its actor throw.
    */
-  recover({ cancelled, ...stored }: Stored, findFailure: (flight: InFlight) => Refusal | null, batch: Batch): void {
+  recover({ cancelled, ...stored }: StoredIntent, findFailure: (flight: InFlight) => Refusal | null, batch: Batch): void {
     const at = flightKey(stored.room, stored.key);
     const inherited = this.#inherited.get(attemptKey(at, stored.fence));
     if (inherited?.request.attempt === stored.attempt && findFailure(inherited) === null) {
       this.#inFlight.set(at, inherited);
-      if (inherited.outcome !== null) return this.#settled(inherited, inherited.outcome);
+      if (inherited.outcome !== null) return this.#onOutcome(inherited, inherited.outcome);
       if (cancelled === true) this.cancel(inherited);
       return void batch.after.push({ run: () => this.#start(inherited) });
     }
@@ -156,13 +156,13 @@ export class EffectAdapter {
     const flight = inFlight(at, rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
     this.#track(at, flight);
     const refusal = findFailure(flight);
-    if (refusal !== null) return this.#settle(flight, { status: 'refused', refusal });
+    if (refusal !== null) return this.#reportOutcome(flight, { status: 'refused', refusal });
     if (!rerun) {
       this.#reportPosition(stored);
-      return this.#settle(flight, UNKNOWN);
+      return this.#reportOutcome(flight, UNKNOWN);
     }
     if (cancelled === true)
-      return this.#settle(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
+      return this.#reportOutcome(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
     put(batch, at, canonicalJson(flight.request));
     batch.after.push({ run: () => this.#start(flight) });
   }
@@ -225,28 +225,28 @@ export class EffectAdapter {
   #start(flight: InFlight): void {
     if (this.#inFlight.get(flight.at) !== flight) return; // it was replaced in the meantime
     if (flight.started || flight.outcome !== null) return;
-    if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
+    if (flight.prevented !== null) return this.#reportOutcome(flight, flight.prevented);
     const attempt = flight.attemptKey;
     // A cancelled attempt with the same key and fence may still be running. This attempt then starts after it, so that the two
     // never overlap.
     const predecessor = this.#running.get(attempt);
     if (predecessor !== undefined) return void (predecessor.successor = flight);
-    const allowed = this.#authorize(flight);
-    if ('reason' in allowed) {
+    const authorized = this.#authorize(flight);
+    if ('reason' in authorized) {
       const { decision } = flight;
-      const isFrozen = allowed.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
-      return this.#settle(flight, {
+      const isFrozen = authorized.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
+      return this.#reportOutcome(flight, {
         status: 'refused',
-        refusal: allowed,
+        refusal: authorized,
         ...(decision?.verdict === 'ask' ? { ask: decision.why } : {}),
         ...(isFrozen ? { isFrozen } : {}),
       });
     }
     flight.started = true;
     this.#running.set(attempt, flight);
-    this.#options.activities.start(allowed, (outcome) => {
+    this.#options.activities.start(authorized, (outcome) => {
       if (this.#running.get(attempt) === flight) this.#running.delete(attempt);
-      this.#settle(flight, outcome);
+      this.#reportOutcome(flight, outcome);
       if (flight.successor !== null) this.#start(flight.successor);
     });
   }
@@ -257,7 +257,7 @@ export class EffectAdapter {
    */
   #authorize(flight: InFlight): ActivityRequest | Refusal {
     const { request } = flight;
-    let allowed = request;
+    let authorized = request;
     const { gate } = this.#options;
     if (gate !== undefined) {
       const action = this.#action(request);
@@ -267,11 +267,11 @@ export class EffectAdapter {
       // An approval is valid only if it names a decision under the active policy.
       if (decision.id === '' || decision.policy !== gate.policy)
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
-      if (decision.verdict === 'trim') allowed = { ...request, payload: decision.input };
+      if (decision.verdict === 'trim') authorized = { ...request, payload: decision.input };
     }
     // Each halt level allows different phases: work that only winds down, work that continues, or new work.
     const phase = request.reduces === true ? 'reducing' : this.#admission().startingWork.has(request.room) ? 'new' : 'continuing';
-    return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(allowed) ?? allowed;
+    return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(authorized) ?? authorized;
   }
 
   #action(request: ActivityRequest): Action {
@@ -289,10 +289,10 @@ export class EffectAdapter {
     };
   }
 
-  #settle(flight: InFlight, outcome: Outcome): void {
+  #reportOutcome(flight: InFlight, outcome: Outcome): void {
     if (flight.outcome !== null) return;
     flight.outcome = outcome;
-    this.#settled(flight, outcome);
+    this.#onOutcome(flight, outcome);
   }
 }
 

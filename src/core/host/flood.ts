@@ -15,18 +15,18 @@ export interface FloodRules {
 export const FLOOD: FloodRules = { times: 10, messagesMin: 20_000 }; // above the rate at which 30,000 agents join
 
 const WINDOW_MS = 1_000;
-const LEARNING = 60; // the usual rate adapts within about a minute
+const AVERAGING_WINDOWS = 60; // the usual rate adapts within about a minute
 /**
  * For each priority from 0 (control) to 3 (bulk), the multiple of `#bound` that is accepted in one window. `#bound` is the number
  * of messages per second above which a flood begins.
  */
-const SHARE: readonly [number, number, number, number] = [Infinity, 4, 2, 1];
+const BOUND_FACTOR_BY_PRIORITY: readonly [number, number, number, number] = [Infinity, 4, 2, 1];
 
 export class FloodGuard {
   readonly #rules: FloodRules;
   #window = 0;
   #count = 0;
-  #usual = 0;
+  #usualRate = 0;
   #bound: number;
 
   constructor(rules: FloodRules) {
@@ -39,15 +39,15 @@ export class FloodGuard {
     const window = Math.floor(now / WINDOW_MS);
     if (window !== this.#window) this.#advanceWindow(window);
     this.#count += 1;
-    return this.#count <= this.#bound * SHARE[priority];
+    return this.#count <= this.#bound * BOUND_FACTOR_BY_PRIORITY[priority];
   }
 
   #advanceWindow(window: number): void {
-    const quiet = Math.min(LEARNING, window - this.#window - 1);
+    const emptyWindows = Math.min(AVERAGING_WINDOWS, window - this.#window - 1);
     // Rejected messages do not count, so that a flood does not become the usual rate.
-    this.#usual += (Math.min(this.#count, this.#bound) - this.#usual) / LEARNING;
-    this.#usual *= 1 - quiet / LEARNING;
-    this.#bound = Math.max(this.#rules.messagesMin, this.#rules.times * this.#usual);
+    this.#usualRate += (Math.min(this.#count, this.#bound) - this.#usualRate) / AVERAGING_WINDOWS;
+    this.#usualRate *= 1 - emptyWindows / AVERAGING_WINDOWS;
+    this.#bound = Math.max(this.#rules.messagesMin, this.#rules.times * this.#usualRate);
     this.#window = window;
     this.#count = 0;
   }

@@ -21,7 +21,7 @@ interface Scope {
 
 export class HaltRecords {
   readonly #byScope = new Map<string, Scope>();
-  #read = false;
+  #hasReadLog = false;
   #epoch = 0;
   /** The highest epoch that has arrived, even if earlier epochs are missing. */
   #highest = 0;
@@ -34,7 +34,7 @@ export class HaltRecords {
 
   /** Call when the whole log has been read. From then on, a scope without a halt is RUNNING. */
   complete(): void {
-    this.#read = true;
+    this.#hasReadLog = true;
     this.#epoch = this.#highest;
   }
 
@@ -61,7 +61,7 @@ export class HaltRecords {
 
   /** The most severe state of these scopes, and the record that causes it. */
   state(scopes: readonly string[]): { readonly state: HaltState; readonly record: HaltRecord | null } {
-    if (!this.#read) return { state: 'HALTED', record: null };
+    if (!this.#hasReadLog) return { state: 'HALTED', record: null };
     let worst: HaltRecord | null = null;
     for (const scope of scopes) {
       const record = this.#byScope.get(scope)?.worst ?? null;

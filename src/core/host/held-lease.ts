@@ -35,7 +35,7 @@ export class HeldLease {
   readonly #contender: LeaseContender;
   readonly #unwatch: () => void;
   #revision = 0;
-  #busy = false;
+  #isRequestPending = false;
   #isAbandoned = false;
   #held = false;
   /** Set once `release` was called. */
@@ -48,9 +48,15 @@ export class HeldLease {
     this.#options = options;
     this.#contender = new LeaseContender(who, ttlMs, graceMs);
     this.#unwatch = register.watch(key, (change) => {
-      if (this.#isAbandoned || change.key !== key || change.value === null || change.revision <= this.#revision || this.#busy)
+      if (
+        this.#isAbandoned ||
+        change.key !== key ||
+        change.value === null ||
+        change.revision <= this.#revision ||
+        this.#isRequestPending
+      )
         return;
-      this.#learn({ ...change, value: change.value });
+      this.#observeEntry({ ...change, value: change.value });
       if (!this.#held) this.#step();
     });
     this.#read();
@@ -71,7 +77,7 @@ export class HeldLease {
     this.#held = false;
     this.#cancelStepTimer();
     this.#cancelExpiryTimer();
-    if (!this.#busy) this.#writeRelease();
+    if (!this.#isRequestPending) this.#writeRelease();
   }
 
   /** Stops without releasing, as a crashed process does. */
@@ -83,7 +89,7 @@ export class HeldLease {
   }
 
   #writeRelease(): void {
-    this.#busy = true;
+    this.#isRequestPending = true;
     this.#unwatch();
     const { register, key, now } = this.#options;
     const record = this.#contender.release(now());
@@ -93,11 +99,11 @@ export class HeldLease {
 
   #read(): void {
     const { register, key } = this.#options;
-    this.#busy = true;
+    this.#isRequestPending = true;
     register.read(key, (error, entry) => {
       if (!this.#finishRequest()) return;
-      if (error !== null) return this.#later(RETRY_MS);
-      if (entry !== null) this.#learn(entry);
+      if (error !== null) return this.#scheduleStep(RETRY_MS);
+      if (entry !== null) this.#observeEntry(entry);
       this.#step();
     });
   }
@@ -105,7 +111,7 @@ export class HeldLease {
   /** Call when the store has answered. Returns false if the answer is no longer wanted. */
   #finishRequest(): boolean {
     if (this.#isAbandoned) return false;
-    this.#busy = false;
+    this.#isRequestPending = false;
     if (this.#onReleased === null) return true;
     this.#writeRelease();
     return false;
@@ -114,19 +120,19 @@ export class HeldLease {
   #step(): void {
     const { register, key, now } = this.#options;
     this.#cancelStepTimer();
-    const asked = now();
-    const next = this.#contender.next(asked);
-    if (next.do === 'wait') return this.#later(next.ms);
-    this.#busy = true;
+    const requestedAt = now();
+    const next = this.#contender.next(requestedAt);
+    if (next.do === 'wait') return this.#scheduleStep(next.ms);
+    this.#isRequestPending = true;
     register.swap(key, this.#revision, JSON.stringify(next.record), (error, swapped) => {
       if (!this.#isAbandoned && error === null && swapped!.ok) {
         this.#revision = swapped!.revision;
         this.#contender.wrote(next.record, now());
-        this.#heldSince(asked, next.record.token);
+        this.#onLeaseWritten(requestedAt, next.record.token);
       }
       if (!this.#finishRequest()) return;
-      if (error !== null) return this.#later(RETRY_MS);
-      if (!swapped!.ok && swapped!.current !== null) this.#learn(swapped!.current);
+      if (error !== null) return this.#scheduleStep(RETRY_MS);
+      if (!swapped!.ok && swapped!.current !== null) this.#observeEntry(swapped!.current);
       this.#step();
     });
   }
@@ -135,11 +141,11 @@ export class HeldLease {
    * Call after a successful write. Sets the expiry timer, counting from the time at which the write was requested, and reports a
    * newly acquired lease.
    */
-  #heldSince(asked: number, token: number): void {
+  #onLeaseWritten(requestedAt: number, token: number): void {
     const { ttlMs, now, after, onHeld, onLost } = this.#options;
     if (this.#onReleased !== null || this.token === null) return; // released, or the write took longer than the lease's term
     this.#cancelExpiryTimer();
-    this.#cancelExpiryTimer = after(Math.max(1, asked + ttlMs - now()), () => {
+    this.#cancelExpiryTimer = after(Math.max(1, requestedAt + ttlMs - now()), () => {
       this.#held = false;
       onLost();
     });
@@ -148,7 +154,7 @@ export class HeldLease {
     onHeld(token);
   }
 
-  #learn({ value, revision }: Registered): void {
+  #observeEntry({ value, revision }: Registered): void {
     this.#revision = revision;
     this.#contender.see(JSON.parse(value) as SharedLease, this.#options.now());
   }
@@ -157,7 +163,7 @@ export class HeldLease {
    * Schedules the next step. Unless the lease is held, that step reads the store first, because the holder may have renewed the
    * lease, or a write that reported an error may have succeeded.
    */
-  #later(ms: Millis): void {
+  #scheduleStep(ms: Millis): void {
     this.#cancelStepTimer = this.#options.after(Math.max(1, ms), () => (this.#held ? this.#step() : this.#read()));
   }
 }

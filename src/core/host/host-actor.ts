@@ -67,7 +67,7 @@ export class HostActor {
       this.#parts.observe?.({ kind: 'breach', breach, scope, source: envelope.source, detail });
       return null;
     }
-    if (envelope.type === system.HaltIntent.type) return this.#halt(envelope);
+    if (envelope.type === system.HaltIntent.type) return this.#requestHalt(envelope);
     if (envelope.type === system.AlertEvent.type) {
       if (envelope.source !== envelope.audience)
         return { reason: 'denied', detail: `${envelope.source} may only record alerts in its own ledger` };
@@ -77,27 +77,27 @@ export class HostActor {
     }
     if (envelope.type === host.AdoptAgent.type) return this.#adopt(envelope, now, batch);
     if (envelope.type === host.ReleaseAgent.type) {
-      this.#place((envelope.data as { readonly agent: string }).agent, null, envelope, now, batch);
+      this.#recordPlacement((envelope.data as { readonly agent: string }).agent, null, envelope, now, batch);
       return null;
     }
     const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
     const letter = letters.get(key);
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
-    const drops = envelope.type === host.DropDead.type;
+    const isDrop = envelope.type === host.DropDead.type;
     // In a command that the host sent to itself, the subject names the operator. Any other command is attributed to its source,
     // so a peer cannot claim to be someone else.
     const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
-    const body = { letter: key, done: drops ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
+    const body = { letter: key, done: isDrop ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
-    if (!drops) return this.retry(letter, from, now, batch);
+    if (!isDrop) return this.retry(letter, from, now, batch);
     letters.remove(key, batch);
     if (letter.kind === 'timer') this.#parts.readmit(letterTimerKey(letter), now); // otherwise a later timer with this key would be dropped silently
     return null;
   }
 
   /** An operator may halt any scope, and an agent only its own. */
-  #halt({ source, data }: Envelope): Refusal | null {
+  #requestHalt({ source, data }: Envelope): Refusal | null {
     const { scope, level, reason } = data as system.HaltRequest;
     const halted = scope.kind === 'global' || scope.kind === 'realm' ? 'global' : `${scope.kind}/${scope.target}`;
     const own = `agent/${source.slice(source.indexOf('/') + 1)}`;
@@ -110,7 +110,7 @@ export class HostActor {
   #adopt(envelope: Envelope, now: Millis, batch: Batch): Refusal | null {
     const { agent, since, handled } = envelope.data as host.Adopt;
     for (const one of handled) this.#parts.dedupe.inherit(one, agent, now, batch);
-    if (since !== null) this.#place(agent, since, envelope, now, batch);
+    if (since !== null) this.#recordPlacement(agent, since, envelope, now, batch);
     return null;
   }
 
@@ -118,7 +118,7 @@ export class HostActor {
    * Records that the agent has moved to this host, or has left it if `since` is null. `since` is the sequence number (epoch) of
    * the move.
    */
-  #place(agent: string, since: number | null, { id, source }: Envelope, now: Millis, batch: Batch): void {
+  #recordPlacement(agent: string, since: number | null, { id, source }: Envelope, now: Millis, batch: Batch): void {
     this.#parts.admission.agents.set(agent, since);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'agent', agent, since);
     const done = since === null ? 'released' : 'adopted';

@@ -125,8 +125,8 @@ export class Host {
    * message instead.
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
-    const obstacle = this.#findObstacle(() => messageName(envelope));
-    if (obstacle !== null) return obstacle;
+    const rejection = this.#findRefusal(() => messageName(envelope));
+    if (rejection !== null) return rejection;
     const delivered = this.#current.intake.accept(envelope, acknowledge, this.#options.clock.now());
     this.#scheduleTurn(); // also after a refusal, which must be sent to the waiting peer
     return delivered;
@@ -138,8 +138,8 @@ export class Host {
    */
   submit(submission: Submission, acknowledge: Acknowledge): Delivered {
     const { failures } = this.#parts;
-    const obstacle = this.#findObstacle(() => submissionName(submission));
-    if (obstacle !== null) return obstacle;
+    const rejection = this.#findRefusal(() => submissionName(submission));
+    if (rejection !== null) return rejection;
     const failure = failures.isEmpty ? null : failures.whyExhausted(submissionName(submission));
     if (failure !== null) return refused('corrupt', `${submissionName(submission)} made the actor fail: ${failure}`);
     this.#scheduleTurn();
@@ -151,12 +151,12 @@ export class Host {
    * is trusted.
    */
   learnKey(fact: KeyFact): void {
-    if (this.#latest?.keyFacts.has(keyFactHash(fact)) !== true) this.#record({ kind: 'key', fact });
+    if (this.#latest?.keyFacts.has(keyFactHash(fact)) !== true) this.#enqueueLedgerInput({ kind: 'key', fact });
   }
 
   /** Appends an entry to the ledger with the next commit, also if the host reloads first. */
   audit(entry: AuditEntry): void {
-    this.#record({ kind: 'audit', entry });
+    this.#enqueueLedgerInput({ kind: 'audit', entry });
   }
 
   /** The bus could not deliver a message. An invalid one becomes a dead letter now; any other is sent again. */
@@ -170,7 +170,7 @@ export class Host {
    * actor, if the actor throws, or if the host stops without knowing what is durable.
    */
   query(room: string, asked: unknown, done: Query['done'], failed: Query['failed']): void {
-    this.#ask({ room, asked, read: null, done, failed });
+    this.#addQuery({ room, asked, read: null, done, failed });
   }
 
   /** Reads durable records of any table of an actor. Exactly one of the callbacks is called. */
@@ -182,7 +182,7 @@ export class Host {
       'keys' in query
         ? { room, table, keys: [...query.keys] }
         : { room, table, prefix: query.prefix, limit: query.limit, ...(query.after === undefined ? {} : { after: query.after }) };
-    this.#ask({ room, asked: null, read, done: (records) => done(records as readonly StoredRecord[]), failed });
+    this.#addQuery({ room, asked: null, read, done: (records) => done(records as readonly StoredRecord[]), failed });
   }
 
   /** The names of the running activities in a halt scope, or of all if it is null. */
@@ -226,7 +226,7 @@ export class Host {
   }
 
   /** Why the host cannot accept the input with this name now, or null. */
-  #findObstacle(name: () => string): Delivered | null {
+  #findRefusal(name: () => string): Delivered | null {
     if (this.#diskFull !== null) return refused('unavailable', this.#diskFull.message);
     const refusal = this.#storeFailures.whyRefused(name);
     if (refusal !== null) return refused('invalid', `the store refuses this message: ${refusal}`);
@@ -235,7 +235,7 @@ export class Host {
     return refused('unavailable', `host ${this.#options.host} is ${this.#phase}: try again when it is open`);
   }
 
-  #ask(query: Query): void {
+  #addQuery(query: Query): void {
     const isLoaded = this.#isLoaded;
     this.#queries.add(query, isLoaded ? this.#current : null);
     if (!isLoaded && (this.#phase === 'closed' || this.#phase === 'failed' || this.#diskFull !== null)) this.#failQueries();
@@ -254,7 +254,7 @@ export class Host {
   }
 
   /** Keeps the input across reloads until its ledger entry is durable. */
-  #record(input: Input): void {
+  #enqueueLedgerInput(input: Input): void {
     this.#parts.unwritten.add(input);
     this.#enqueue(input);
   }
@@ -263,7 +263,7 @@ export class Host {
     if (this.#latest === null) return;
     if (this.#phase === 'open') this.#effects.cancelHalted();
     else if (this.#phase === 'waiting') this.#effects.cancelAll();
-    this.#record({ kind: 'halt', record });
+    this.#enqueueLedgerInput({ kind: 'halt', record });
   }
 
   // ---- turns ----
@@ -289,8 +289,8 @@ export class Host {
     this.#isStalled = this.#commits.pending >= (isIsolating ? 1 : COMMITS_PENDING_MAX);
     if (this.#isStalled) return;
     const batch = new Batch(current.cold);
-    const by = this.#clockSteps.measure(now, clock.monotonic());
-    if (by !== 0) current.urgent.push({ kind: 'clock', by });
+    const clockStepMs = this.#clockSteps.measure(now, clock.monotonic());
+    if (clockStepMs !== 0) current.urgent.push({ kind: 'clock', by: clockStepMs });
     const isMaintaining = current.dedupe.maintain(now, batch);
     // Backpressure: an actor that sends to a congested peer is held, and gets only control messages.
     const congested = peers.outbox.actorsSendingTo((audience) => peers.pressured(audience));
@@ -333,7 +333,7 @@ export class Host {
     this.#armWake();
   }
 
-  #committed(error: StoreError | null, { sequence, writes }: Commit): void {
+  #onCommitResult(error: StoreError | null, { sequence, writes }: Commit): void {
     if (error !== null) return this.#storeFailed(error);
     this.#commits.markDurable(sequence);
     this.#current.cold.durable(writes);
@@ -378,9 +378,9 @@ export class Host {
     };
     let current: Incarnation;
     try {
-      current = this.#begin(this.#options.rooms.map((make) => make()));
+      current = this.#newIncarnation(this.#options.rooms.map((make) => make()));
     } catch (failure) {
-      this.#begin([]);
+      this.#newIncarnation([]);
       return failed(failure);
     }
     this.#options.store.open((error, opened) => {
@@ -399,11 +399,11 @@ export class Host {
     }, current.coldTables);
   }
 
-  #begin(actors: readonly Actor[]): Incarnation {
+  #newIncarnation(actors: readonly Actor[]): Incarnation {
     return (this.#latest = new Incarnation(this.#parts, actors, {
       onTimerChanged: () => this.#phase === 'open' && this.#armWake(),
       onRead: (error) => this.#phase === 'open' && (error === null ? this.#scheduleTurn() : this.#storeFailed(error)),
-      onCommitted: (error, commit) => this.#committed(error, commit),
+      onCommitted: (error, commit) => this.#onCommitResult(error, commit),
     }));
   }
 

@@ -92,8 +92,8 @@ export class Incarnation {
     this.#parts = parts;
     this.#events = events;
     this.#actors = actors;
-    const ofActors = actors.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
-    this.coldTables = [[HOST, KEYS_TABLE], ...ofActors];
+    const actorColdTables = actors.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
+    this.coldTables = [[HOST, KEYS_TABLE], ...actorColdTables];
     this.cold = new ColdReads(options.store, this.coldTables, (error) => this.hasEnded || events.onRead(error));
     const admission = (this.admission = new Admission(options, halts.records, () => halts.reread()));
     const dedupe = (this.dedupe = new Dedupe({
@@ -159,7 +159,7 @@ export class Incarnation {
     const ownRecords = records.filter((record) => record.room === HOST);
     const keysState = ownRecords.find(({ table }) => table === KEYS_STATE_TABLE);
     if (keysState !== undefined) this.dedupe.loadState(parseRecord(keysState).value);
-    for (const record of ownRecords) this.#loadOwn(record, now, batch);
+    for (const record of ownRecords) this.#loadHostRecord(record, now, batch);
     this.#parts.effects.resume();
     for (const pending of this.peers.outbox.heads()) batch.after.push({ run: () => this.peers.transmit(pending) });
     for (const letter of this.letters.markedForRetry()) this.hostActor.retry(letter, letter.retryFrom, now, batch);
@@ -170,28 +170,28 @@ export class Incarnation {
     const { options, effects, commits } = this.#parts;
     const slot = this.actors.get(room);
     if (slot === undefined) assert(false, `host ${options.host} has no actor named ${room}`);
-    const orders = batch.orders.length;
-    const sends = batch.sends.length;
-    const buried = batch.buried.length;
+    const ordersBefore = batch.orders.length;
+    const sendsBefore = batch.sends.length;
+    const buriedBefore = batch.buried.length;
     const ids = slot.handle(input, causation, now, batch);
     // Arm at once, so that a timer which this input has moved or cancelled does not fire later in the same turn.
     this.#armTimers(batch);
     this.#requestReads(batch);
     // Check the new activity orders now, so that an invalid order fails while the input that caused it is known.
-    for (let i = orders; i < batch.orders.length; i++) effects.check(batch.orders[i]!, batch);
+    for (let i = ordersBefore; i < batch.orders.length; i++) effects.check(batch.orders[i]!, batch);
     // Route durable messages (those with `data`) now, so that they count towards their peer's backpressure before the next input
     // is chosen.
-    for (let i = sends; i < batch.sends.length; i++) {
+    for (let i = sendsBefore; i < batch.sends.length; i++) {
       const send = batch.sends[i]!;
       if (send.data !== null) this.#delivery.route(send, now, commits.issued + 1, batch);
     }
     // Create dead letters for the messages that the actor gave up on, and remove the letters whose messages it has taken up
     // again.
-    for (let i = buried; i < batch.buried.length; i++) this.intake.buryOwn(batch.buried[i]!, now, batch);
+    for (let i = buriedBefore; i < batch.buried.length; i++) this.intake.buryOwn(batch.buried[i]!, now, batch);
     for (const key of batch.settledLetters?.splice(0) ?? []) this.hostActor.settleLetter(key, room, now, batch);
     if (ids === null) return;
-    const keep = input.kind === 'message' ? this.admission.target(input.envelope.type)?.contract.journal : 'full';
-    options.journal?.record({ room, input, at: now, causation, ids }, keep ?? 'full');
+    const journalClass = input.kind === 'message' ? this.admission.target(input.envelope.type)?.contract.journal : 'full';
+    options.journal?.record({ room, input, at: now, causation, ids }, journalClass ?? 'full');
   }
 
   /**
@@ -226,7 +226,7 @@ export class Incarnation {
     };
   }
 
-  #loadOwn({ table, key, value: text }: StoredWrite, now: Millis, batch: Batch): void {
+  #loadHostRecord({ table, key, value: text }: StoredWrite, now: Millis, batch: Batch): void {
     const value = JSON.parse(text) as Json;
     switch (table) {
       case 'key':

@@ -68,7 +68,7 @@ export class Intake {
     if (delivered.ok) return delivered;
     // A message without a signing key is a caller's mistake or comes from an unknown sender, so it is not reported as a breach.
     if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '')
-      this.#breach('bad-signature', envelope.source, delivered.refusal.detail);
+      this.#reportBreach('bad-signature', envelope.source, delivered.refusal.detail);
     this.#options.telemetry.measure('skein_host_refused_messages_total', 1);
     if (admitted.ok || admitted.authentic) this.#notifyPeer(envelope, delivered.refusal, delivered.result ?? null);
     return delivered;
@@ -157,24 +157,25 @@ export class Intake {
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
     // The dead letter is gone: while this retry was queued, its actor resumed the message, or an operator dropped it.
-    if (letter !== null && outbox === null && letters.get(letter) === null) return this.#settle(input, null, null, false, batch);
+    if (letter !== null && outbox === null && letters.get(letter) === null)
+      return this.#acknowledgeWhenDurable(input, null, null, false, batch);
     const earlier = lookup?.earlier(now) ?? null;
     if (earlier !== null) {
       this.#options.telemetry.measure('skein_host_duplicate_messages_total', 1);
       if (letter !== null) letters.remove(letter, batch);
-      return this.#settle(input, null, earlier.result, false, batch);
+      return this.#acknowledgeWhenDurable(input, null, earlier.result, false, batch);
     }
     const moved = admission.agents.moved(envelope);
     if (moved !== null) return this.#refuse(input, moved, now, batch);
-    const late = outbox === null ? outOfTime(envelope, now) : null;
-    if (late !== null) return this.#refuse(input, late, now, batch);
+    const timeRefusal = outbox === null ? outOfTime(envelope, now) : null;
+    if (timeRefusal !== null) return this.#refuse(input, timeRefusal, now, batch);
     if (contract.kind === 'intent' && isPerson(envelope.source)) {
       this.#options.observe?.({ kind: 'command', by: envelope.source, name: envelope.type, from: null, home: null });
       // A freeze refuses new work from operators. Messages of agents and control messages pass.
       const frozen = envelope.priority === 0 || room === host.HOST_ACTOR ? null : admission.frozen();
       if (frozen !== null) return this.#refuse(input, frozen, now, batch);
     }
-    let passed = envelope;
+    let approved = envelope;
     if (contract.risk === 'gated') {
       const gated = admission.gate(envelope, contract, now, letter !== null);
       if (gated.decision !== null)
@@ -183,26 +184,26 @@ export class Intake {
         // A peer that sends no approval at all has bypassed its own gate, which is a breach. An approval under another policy is
         // merely outdated.
         const remote = envelope.source.startsWith('host:') && !admission.hears(envelope.source);
-        if (remote && envelope.approvals.length === 0) this.#breach('gate-bypass', envelope.source, gated.refusal.detail);
+        if (remote && envelope.approvals.length === 0) this.#reportBreach('gate-bypass', envelope.source, gated.refusal.detail);
         return this.#refuse(input, gated.refusal, now, batch);
       }
-      passed = gated.envelope;
+      approved = gated.envelope;
     }
     batch.answer = null;
     if (room === host.HOST_ACTOR) {
-      const refusal = hostActor.handle(passed, now, batch);
+      const refusal = hostActor.handle(approved, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
-    } else this.#parts.feed(room, passed, now, batch);
+    } else this.#parts.feed(room, approved, now, batch);
     const result = batch.answer as string | null;
     if (lookup !== null) {
       const agent = admission.agents.has(envelope.audience) ? envelope.audience : null;
-      this.#parts.dedupe.take(lookup, envelope.ttl, result, agent, now, batch);
+      this.#parts.dedupe.recordHandled(lookup, envelope.ttl, result, agent, now, batch);
     }
     if (letter !== null) letters.remove(letter, batch);
-    this.#settle(input, null, result === null ? null : (JSON.parse(result) as Json), lookup !== null, batch);
+    this.#acknowledgeWhenDurable(input, null, result === null ? null : (JSON.parse(result) as Json), lookup !== null, batch);
   }
 
-  #breach(breach: string, source: string, detail: string): void {
+  #reportBreach(breach: string, source: string, detail: string): void {
     this.#options.observe?.({ kind: 'breach', breach, scope: null, source, detail });
   }
 
@@ -270,7 +271,7 @@ export class Intake {
   }
 
   /** Acknowledges the message once the batch is durable. `hasKey`: the batch stores its idempotency key. */
-  #settle(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
+  #acknowledgeWhenDurable(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
     if (!hasKey && input.lookup !== null) this.#parts.dedupe.release(input.lookup, false);
     const isLocal = input.outbox !== null; // a local message also continues below, so that its latency is measured
     if (!hasKey && !isLocal && input.acknowledge === null && this.#waitingPeer(input.envelope, refusal) === null) return;
@@ -291,7 +292,7 @@ export class Intake {
   #refuse(input: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     batch.measures.push({ name: 'skein_host_refused_messages_total', value: 1 });
     if (input.outbox !== null || input.letter !== null) this.bury(input, refusal, now, batch);
-    this.#settle(input, refusal, null, false, batch);
+    this.#acknowledgeWhenDurable(input, refusal, null, false, batch);
   }
 
   /** Sends an acknowledgement to the host that waits for one. */

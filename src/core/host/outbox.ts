@@ -56,14 +56,14 @@ export interface Ended {
 }
 
 export class Outbox {
-  readonly #unit: () => number;
+  readonly #random: () => number;
   readonly #pending = new HighChurnMap<string, Pending>();
   readonly #peers = new HighChurnMap<string, Peer>();
-  #overfull = 0;
+  #overfullPeers = 0;
 
   /** `unit` returns a random number in [0, 1), for jitter. */
   constructor(unit: () => number) {
-    this.#unit = unit;
+    this.#random = unit;
   }
 
   get size(): number {
@@ -126,7 +126,7 @@ export class Outbox {
   /** How long to wait for the acknowledgement of what is sent now. */
   wait(pending: Pending): Millis {
     const { redeliveries } = pending;
-    return ACK_WAIT * (1 << redeliveries) + fullJitter(redeliveries, WAIT_BASE, WAIT_MAX, this.#unit());
+    return ACK_WAIT * (1 << redeliveries) + fullJitter(redeliveries, WAIT_BASE, WAIT_MAX, this.#random());
   }
 
   /**
@@ -135,7 +135,7 @@ export class Outbox {
    */
   due(pending: Pending, now: Millis, batch: Batch, isAway: boolean): Ended | null {
     const { envelope, withheld } = pending;
-    if (withheld !== null) remember(pending, withheld, now);
+    if (withheld !== null) addFailedAttempt(pending, withheld, now);
     pending.withheld = null;
     const last = pending.history.at(-1);
     const cause =
@@ -150,7 +150,7 @@ export class Outbox {
       return this.#end(pending, { reason: last?.reason ?? 'timed-out', detail }, batch);
     }
     pending.redeliveries += 1;
-    this.#keepTries(pending, batch);
+    this.#storeAttempts(pending, batch);
     return null;
   }
 
@@ -166,8 +166,8 @@ export class Outbox {
     if (audience.startsWith('host:') && audience !== from && !audience.startsWith(`${from}/`)) return null;
     if (refusal === null || refusal.reason === 'duplicate') return this.#end(pending, null, batch);
     if (!isRetryable(refusal.reason)) return this.#end(pending, refusal, batch);
-    remember(pending, refusal, now);
-    this.#keepTries(pending, batch);
+    addFailedAttempt(pending, refusal, now);
+    this.#storeAttempts(pending, batch);
     return null;
   }
 
@@ -187,7 +187,7 @@ export class Outbox {
 
   /** Whether the actor has messages for a peer that has reached its limit. */
   holds(actor: string): boolean {
-    if (this.#overfull === 0) return false;
+    if (this.#overfullPeers === 0) return false;
     for (const peer of this.#peers.values()) if (isOverfull(peer) && peer.byRoom.has(actor)) return true;
     return false;
   }
@@ -212,17 +212,17 @@ export class Outbox {
       peer = { pending: 0, bytes: 0, byRoom: new Map(), lines: new Map() };
       this.#peers.set(envelope.audience, peer);
     }
-    const before = isOverfull(peer);
+    const wasOverfull = isOverfull(peer);
     this.#pending.set(envelope.id, pending);
     peer.pending += 1;
     peer.bytes += bytes;
     peer.byRoom.set(room, (peer.byRoom.get(room) ?? 0) + 1);
-    if (!before && isOverfull(peer)) this.#overfull += 1;
+    if (!wasOverfull && isOverfull(peer)) this.#overfullPeers += 1;
     if (order === null) return true;
-    const line = peer.lines.get(order);
-    if (line === undefined) peer.lines.set(order, [pending]);
-    else line.push(pending);
-    return line === undefined;
+    const queue = peer.lines.get(order);
+    if (queue === undefined) peer.lines.set(order, [pending]);
+    else queue.push(pending);
+    return queue === undefined;
   }
 
   #isHead(pending: Pending): boolean {
@@ -233,33 +233,33 @@ export class Outbox {
   #end(pending: Pending, refusal: Refusal | null, batch: Batch): Ended {
     const { envelope, room, order, bytes } = pending;
     const peer = this.#peers.get(envelope.audience)!;
-    const before = isOverfull(peer);
+    const wasOverfull = isOverfull(peer);
     this.#pending.delete(envelope.id);
     peer.pending -= 1;
     peer.bytes -= bytes;
     const left = peer.byRoom.get(room)! - 1;
     if (left === 0) peer.byRoom.delete(room);
     else peer.byRoom.set(room, left);
-    if (before && !isOverfull(peer)) this.#overfull -= 1;
+    if (wasOverfull && !isOverfull(peer)) this.#overfullPeers -= 1;
     if (peer.pending === 0) this.#peers.delete(envelope.audience);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, null);
     if (pending.redeliveries > 0 || pending.history.length > 0)
       batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, null);
     if (order === null) return { pending, refusal, next: null };
-    const line = peer.lines.get(order)!;
-    const wasHead = line[0] === pending;
-    line.splice(line.indexOf(pending), 1);
-    if (line.length === 0) peer.lines.delete(order);
-    return { pending, refusal, next: wasHead ? (line[0] ?? null) : null };
+    const queue = peer.lines.get(order)!;
+    const wasHead = queue[0] === pending;
+    queue.splice(queue.indexOf(pending), 1);
+    if (queue.length === 0) peer.lines.delete(order);
+    return { pending, refusal, next: wasHead ? (queue[0] ?? null) : null };
   }
 
-  #keepTries({ envelope, redeliveries, history }: Pending, batch: Batch): void {
+  #storeAttempts({ envelope, redeliveries, history }: Pending, batch: Batch): void {
     const value = { redeliveries, history } as unknown as Json;
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, value);
   }
 }
 
-function remember(pending: Pending, { reason, detail }: Refusal, at: Millis): void {
+function addFailedAttempt(pending: Pending, { reason, detail }: Refusal, at: Millis): void {
   pending.history = [...pending.history, { at, reason, detail }].slice(-16);
 }
 

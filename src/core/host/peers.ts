@@ -16,7 +16,7 @@ import type { Ended, Outbox } from './outbox.ts';
 import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
-const SEND = `${host.HOST_ACTOR}\u0000send/`;
+const REDELIVERY_TIMER_PREFIX = `${host.HOST_ACTOR}\u0000send/`;
 const ROUTED_MAX = 4096; // the most messages in `#routed`; if an evicted message is answered `moved`, it waits for its redelivery
 const LOOKUPS_MAX = 1024; // the most agents with a pending directory lookup; further messages wait for their redelivery
 const SENDERS_MAX = 1024; // the size of the cache `#senders`; enough for the actors of all peers, though not for all agents
@@ -34,7 +34,7 @@ export class Peers {
   readonly #arm: (timer: string, at: Millis | null) => void;
   readonly #acks = new HighChurnMap<string, host.Acknowledgement[]>();
   readonly #hostName: RegExp;
-  readonly #own: string;
+  readonly #hostAddress: string;
   /** By source: the address of its host, or null. */
   readonly #senders = new Map<string, string | null>();
   readonly #routes = new Routes();
@@ -49,7 +49,7 @@ export class Peers {
     this.#admission = admission;
     this.outbox = outbox;
     this.#arm = arm;
-    this.#own = `host:${options.realm}/${options.host}`;
+    this.#hostAddress = `host:${options.realm}/${options.host}`;
     this.#hostName = new RegExp(`^host:${options.realm.replace(/[^\w-]/g, '\\$&')}/[0-9a-f]{12}(?=/|$)`);
   }
 
@@ -58,7 +58,7 @@ export class Peers {
     const peer = this.#senderHost(source);
     // If this host sent the message itself but `place` is set, the message came over the bus because its agent has moved here, so
     // it still needs an acknowledgement.
-    return peer === this.#own && place === null ? null : peer;
+    return peer === this.#hostAddress && place === null ? null : peer;
   }
 
   #senderHost(source: string): string | null {
@@ -93,7 +93,7 @@ export class Peers {
   transmit(pending: Pending): void {
     const { envelope, gated } = pending;
     if (this.outbox.get(envelope.id) !== pending) return;
-    pending.timer ??= SEND + envelope.id;
+    pending.timer ??= REDELIVERY_TIMER_PREFIX + envelope.id;
     this.#arm(pending.timer, this.#options.clock.now() + this.outbox.wait(pending));
     if (this.#options.bus.isAway === true) return;
     pending.withheld = gated ? this.#admission.haltRefusal([], 'continuing') : null;
@@ -102,11 +102,11 @@ export class Peers {
 
   /** Handles the redelivery timer of a message. */
   due(timer: string, now: Millis, batch: Batch): Ended | null {
-    const pending = this.outbox.get(timer.slice(SEND.length));
+    const pending = this.outbox.get(timer.slice(REDELIVERY_TIMER_PREFIX.length));
     if (pending === undefined) return null;
     const ended = this.outbox.due(pending, now, batch, this.#options.bus.isAway === true);
     if (ended === null) batch.after.push({ run: () => this.transmit(pending) });
-    else this.#settled(pending.envelope);
+    else this.#untrack(pending.envelope);
     return ended;
   }
 
@@ -116,31 +116,31 @@ export class Peers {
     if (from === null) return [];
     const { acks } = envelope.data as { readonly acks: readonly host.Acknowledgement[] };
     const ended = acks.flatMap(({ id, refusal, epoch }) => {
-      if (refusal?.reason === 'moved') this.#moved(id, epoch, batch);
+      if (refusal?.reason === 'moved') this.#onMoved(id, epoch, batch);
       return this.outbox.acknowledged(id, from, refusal, now, batch) ?? [];
     });
-    this.#clear(ended);
+    this.#cleanUpEnded(ended);
     return ended;
   }
 
   /** Removes a message that can never be sent. */
   refused(id: Id, refusal: Refusal, batch: Batch): Ended | null {
     const ended = this.outbox.refused(id, refusal, batch);
-    if (ended !== null) this.#clear([ended]);
+    if (ended !== null) this.#cleanUpEnded([ended]);
     return ended;
   }
 
   /** Removes the messages that an actor withdraws, and sends those that were queued behind them. */
   revoke(actor: string, idempotencyKey: string, batch: Batch): void {
     const ended = this.outbox.revoke(actor, idempotencyKey, batch);
-    this.#clear(ended);
+    this.#cleanUpEnded(ended);
     for (const { next } of ended) if (next !== null) batch.after.push({ run: () => this.transmit(next) });
   }
 
-  #clear(ended: readonly Ended[]): void {
+  #cleanUpEnded(ended: readonly Ended[]): void {
     for (const { pending } of ended) {
       if (pending.timer !== null) this.#arm(pending.timer, null);
-      this.#settled(pending.envelope);
+      this.#untrack(pending.envelope);
     }
   }
 
@@ -162,7 +162,7 @@ export class Peers {
       for (const one of waiting.values()) this.#resend(one);
     });
     this.#lookups.set(audience, { waiting, end });
-    if (this.#lookups.size > LOOKUPS_MAX) this.#forget(this.#lookups.keys().next().value!);
+    if (this.#lookups.size > LOOKUPS_MAX) this.#cancelLookup(this.#lookups.keys().next().value!);
   }
 
   #resend(envelope: Envelope): void {
@@ -171,7 +171,7 @@ export class Peers {
     else this.transmit(pending);
   }
 
-  #moved(id: string, epoch: number | undefined, batch: Batch): void {
+  #onMoved(id: string, epoch: number | undefined, batch: Batch): void {
     const routed = this.#routed.get(id);
     // Ignore the answer if the message has since been resent under another epoch. If the message is no longer tracked, its next
     // redelivery finds the host.
@@ -182,13 +182,13 @@ export class Peers {
   }
 
   /** Forgets a message that has left the outbox. */
-  #settled({ id, audience }: Envelope): void {
+  #untrack({ id, audience }: Envelope): void {
     this.#routed.delete(id);
     const lookup = this.#lookups.get(audience);
-    if (lookup?.waiting.delete(id) === true && lookup.waiting.size === 0) this.#forget(audience);
+    if (lookup?.waiting.delete(id) === true && lookup.waiting.size === 0) this.#cancelLookup(audience);
   }
 
-  #forget(agent: string): void {
+  #cancelLookup(agent: string): void {
     this.#lookups.get(agent)?.end();
     this.#lookups.delete(agent);
   }

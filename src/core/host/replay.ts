@@ -58,7 +58,7 @@ interface Slot {
   readonly random: Random;
 }
 
-interface Written {
+interface DecodedEntry {
   readonly header: LedgerHeader;
   readonly body: Uint8Array | null;
 }
@@ -71,7 +71,7 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
     const room = make();
     slots.set(room.name, { room, random: actorRandom(seed, host, room.name, incarnation) });
   }
-  const ledger = new Map<number, Written[]>();
+  const ledger = new Map<number, DecodedEntry[]>();
   for (const one of incarnationEntries(entries, incarnation)) {
     const { commit } = one.header;
     ledger.set(commit, [...(ledger.get(commit) ?? []), one]);
@@ -87,11 +87,11 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
     const found = feedAll(commit, slots, { host, incarnation, records }, batch) ?? compareWrites(commit, batch);
     if (found !== null) return diverged({ entry, commit: commit.sequence, ...found });
     // Compare only the ledger entries that actors wrote, which have ids that the actors generated. The host wrote the others.
-    const drawn = new Set(commit.inputs.flatMap(({ ids }) => ids as readonly string[]));
-    const own = written.filter(({ header }) => drawn.has(header.id));
-    const differing = compareEntries(own, batch, entry);
+    const generatedIds = new Set(commit.inputs.flatMap(({ ids }) => ids as readonly string[]));
+    const actorEntries = written.filter(({ header }) => generatedIds.has(header.id));
+    const differing = compareEntries(actorEntries, batch, entry);
     if (differing !== null) return diverged({ commit: commit.sequence, ...differing });
-    compared = { inputs: compared.inputs + commit.inputs.length, entries: compared.entries + own.length };
+    compared = { inputs: compared.inputs + commit.inputs.length, entries: compared.entries + actorEntries.length };
     entry = (written.at(-1)?.header.index ?? entry - 1) + 1;
   }
   return { kind: 'same', commits: commits.length, ...compared };
@@ -129,8 +129,8 @@ function feed(
   { host, incarnation, records }: { host: string; incarnation: number; records: NonNullable<JournaledIncarnation['records']> },
   batch: Batch,
 ): void {
-  let drawn = 0;
-  const nextId = (): Id => ids[drawn++] ?? UNRECORDED_ID;
+  let idsUsed = 0;
+  const nextId = (): Id => ids[idsUsed++] ?? UNRECORDED_ID;
   const collector = new Collector(room.name, room.recordVersion, nextId);
   const effects = collector.begin(batch, causation, at, input.kind === 'load');
   if (input.kind === 'load') room.load(actorRecords(records, room), at, effects);
@@ -156,16 +156,16 @@ function compareWrites(commit: JournaledCommit, batch: Batch): Difference | null
 }
 
 function compareRecords(commit: JournaledCommit, batch: Batch): Difference | null {
-  const actors = (writes: Iterable<RecordWrite>): Map<string, string> => {
+  const actorRecordValues = (writes: Iterable<RecordWrite>): Map<string, string> => {
     const found = new Map<string, string>();
     for (const { room, table, key, value } of writes) if (room !== HOST) found.set(`${room}/${table}/${key}`, value ?? 'deleted');
     return found;
   };
-  const expected = actors(commit.writes);
-  const actual = actors(batch.writes.list);
+  const expected = actorRecordValues(commit.writes);
+  const actual = actorRecordValues(batch.writes.list);
   for (const at of new Set([...expected.keys(), ...actual.keys()])) {
-    const [then, now] = [expected.get(at) ?? 'not written', actual.get(at) ?? 'not written'];
-    if (then !== now) return { what: `record ${at}`, ...aroundDifference(then, now) };
+    const [original, replayed] = [expected.get(at) ?? 'not written', actual.get(at) ?? 'not written'];
+    if (original !== replayed) return { what: `record ${at}`, ...aroundDifference(original, replayed) };
   }
   return null;
 }
@@ -185,9 +185,9 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
   for (const [at, order] of last) {
     if (order.kind === 'cancel') continue;
     const { name, kind, fence, payload } = order.activity;
-    const then = intents.get(at) ?? 'not intended';
-    const now = canonicalJson({ name, kind, fence, payload });
-    if (then !== now) return { what: `activity ${at}`, ...aroundDifference(then, now) };
+    const original = intents.get(at) ?? 'not intended';
+    const replayed = canonicalJson({ name, kind, fence, payload });
+    if (original !== replayed) return { what: `activity ${at}`, ...aroundDifference(original, replayed) };
     intents.delete(at);
   }
   // Any remaining intent was stored originally but not requested in the replay. That is expected only after a load, when the host
@@ -213,21 +213,21 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
   for (const { room, draft, causation, data } of batch.sends) {
     const { durability, risk, type } = draft.contract;
     if (durability !== 'durable') continue;
-    const now = messageText(
+    const replayed = messageText(
       room,
       type,
       { ...draft, causation: draft.causation === undefined ? causation : draft.causation },
       data ?? canonicalJson(draft.data),
     );
-    const same = stored.findIndex(({ what, text }) => (risk === 'gated' ? what === now.what : text === now.text));
+    const same = stored.findIndex(({ what, text }) => (risk === 'gated' ? what === replayed.what : text === replayed.text));
     if (same >= 0) stored.splice(same, 1);
     else if (risk !== 'gated' && !revoked.has(draft.idempotencyKey ?? '')) {
-      const then = stored.find(({ what }) => what === now.what)?.text ?? 'not sent';
-      return { what: now.what, ...aroundDifference(then, now.text) };
+      const original = stored.find(({ what }) => what === replayed.what)?.text ?? 'not sent';
+      return { what: replayed.what, ...aroundDifference(original, replayed.text) };
     }
   }
-  const [left] = stored;
-  return left === undefined ? null : { what: left.what, expected: clipped(left.text), actual: 'not sent' };
+  const [unmatched] = stored;
+  return unmatched === undefined ? null : { what: unmatched.what, expected: clipped(unmatched.text), actual: 'not sent' };
 }
 
 function messageText(
@@ -241,15 +241,15 @@ function messageText(
 }
 
 function compareEntries(
-  written: readonly Written[],
+  written: readonly DecodedEntry[],
   batch: Batch,
   first: number,
 ): (Difference & { readonly entry: number }) | null {
   for (let i = 0; i < Math.max(written.length, batch.entries.length); i++) {
-    const [then, now] = [written[i], batch.entries[i]];
-    const entry = then?.header.index ?? first;
-    const expected = then === undefined ? 'no entry' : entryText(then.header, then.body && fromUtf8(then.body));
-    const actual = now === undefined ? 'no entry' : entryText(now, then?.body === null ? null : now.body);
+    const [original, replayed] = [written[i], batch.entries[i]];
+    const entry = original?.header.index ?? first;
+    const expected = original === undefined ? 'no entry' : entryText(original.header, original.body && fromUtf8(original.body));
+    const actual = replayed === undefined ? 'no entry' : entryText(replayed, original?.body === null ? null : replayed.body);
     if (expected !== actual) return { entry, what: `ledger entry ${entry}`, ...aroundDifference(expected, actual) };
   }
   return null;
@@ -262,7 +262,7 @@ function entryText(
   return `${kind} ${id} caused by ${causation ?? 'nothing'} at ${time}: ${body ?? 'erased'}`;
 }
 
-function incarnationEntries(entries: readonly LedgerEntry[], incarnation: number): readonly Written[] {
+function incarnationEntries(entries: readonly LedgerEntry[], incarnation: number): readonly DecodedEntry[] {
   return entries.flatMap(({ header, body }) => {
     const decoded = decodeLedgerHeader(header);
     return decoded?.incarnation === incarnation ? { header: decoded, body } : [];

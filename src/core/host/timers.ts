@@ -43,7 +43,7 @@ export class Timers {
     const entry = { at, order: (this.#order += 1), key, stale: false };
     this.#armed.set(key, entry);
     this.#heap.push(entry);
-    this.#up(this.#heap.length - 1);
+    this.#siftUp(this.#heap.length - 1);
     if (this.#heap.length > 2 * this.#armed.size + STALE_MAX) this.#compact();
   }
 
@@ -65,14 +65,14 @@ export class Timers {
 
   #compact(): void {
     this.#heap = this.#heap.filter(({ stale }) => !stale);
-    for (let at = 1; at < this.#heap.length; at++) this.#up(at);
+    for (let at = 1; at < this.#heap.length; at++) this.#siftUp(at);
   }
 
   #dropStale(): void {
     while (this.#heap.length > 0 && this.#heap[0]!.stale) this.#pop();
   }
 
-  #before(a: number, b: number): boolean {
+  #isEarlier(a: number, b: number): boolean {
     const left = this.#heap[a]!;
     const right = this.#heap[b]!;
     return left.at < right.at || (left.at === right.at && left.order < right.order);
@@ -84,10 +84,10 @@ export class Timers {
     this.#heap[b] = entry;
   }
 
-  #up(start: number): void {
+  #siftUp(start: number): void {
     for (let at = start; at > 0;) {
       const parent = (at - 1) >> 1;
-      if (!this.#before(at, parent)) return;
+      if (!this.#isEarlier(at, parent)) return;
       this.#swap(at, parent);
       at = parent;
     }
@@ -99,8 +99,8 @@ export class Timers {
     this.#heap[0] = last;
     for (let at = 0; ;) {
       let least = at;
-      if (2 * at + 1 < this.#heap.length && this.#before(2 * at + 1, least)) least = 2 * at + 1;
-      if (2 * at + 2 < this.#heap.length && this.#before(2 * at + 2, least)) least = 2 * at + 2;
+      if (2 * at + 1 < this.#heap.length && this.#isEarlier(2 * at + 1, least)) least = 2 * at + 1;
+      if (2 * at + 2 < this.#heap.length && this.#isEarlier(2 * at + 2, least)) least = 2 * at + 2;
       if (least === at) return;
       this.#swap(at, least);
       at = least;

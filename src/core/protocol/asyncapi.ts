@@ -10,18 +10,18 @@ import { TOPIC_BUCKETS } from './subject.ts';
 import type { ContractRegistry } from './contract-registry.ts';
 import { bundle, isSchemaObject, type JsonSchema, mapSchemas, type SchemaObject } from './json-schema.ts';
 
-type Tree = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
 export interface AsyncApi {
   readonly asyncapi: '3.1.0';
-  readonly info: Tree;
+  readonly info: JsonObject;
   readonly defaultContentType: string;
-  readonly channels: Readonly<Record<string, Tree>>;
-  readonly operations: Readonly<Record<string, Tree>>;
+  readonly channels: Readonly<Record<string, JsonObject>>;
+  readonly operations: Readonly<Record<string, JsonObject>>;
   readonly components: {
-    readonly messages: Readonly<Record<string, Tree>>;
+    readonly messages: Readonly<Record<string, JsonObject>>;
     readonly schemas: Readonly<Record<string, JsonSchema>>;
-  } & Tree;
+  } & JsonObject;
 }
 
 export interface AsyncApiInfo {
@@ -43,9 +43,9 @@ const KINDS = {
 export function buildAsyncApi(registry: ContractRegistry, { title, version, aliases }: AsyncApiInfo): AsyncApi {
   const contracts = registry.list().toSorted((a, b) => (a.type < b.type ? -1 : 1));
   const schemas: Record<string, JsonSchema> = {};
-  const messages: Record<string, Tree> = {};
-  const channels: Record<string, Tree> = {};
-  const operations: Record<string, Tree> = {};
+  const messages: Record<string, JsonObject> = {};
+  const channels: Record<string, JsonObject> = {};
+  const operations: Record<string, JsonObject> = {};
   for (const contract of contracts) {
     const { type } = contract;
     addSchema(contract, schemas);
@@ -99,7 +99,7 @@ export function buildAsyncApi(registry: ContractRegistry, { title, version, alia
 
 const SCHEMA_FORMAT = 'application/schema+json;version=2020-12';
 
-function skeinExtension(contract: Contract, number: number, aliases: readonly string[]): Tree {
+function skeinExtension(contract: Contract, number: number, aliases: readonly string[]): JsonObject {
   const { version, minor, hash, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } =
     contract;
   const terms = { durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };

@@ -27,7 +27,7 @@ const TIME_MAX = 253_402_300_799_999; // RFC 3339 ends with the year 9999
 const SCHEMA_PREFIX = 'nih:sha-256;'; // RFC 6920: a name made of a hexadecimal hash
 
 /** Pairs of attribute name and envelope field, for the optional string fields. */
-const NAMES = [
+const STRING_ATTRIBUTES = [
   ['subject', 'subject'],
   ['audience', 'audience'],
   ['keyid', 'keyId'],
@@ -35,14 +35,14 @@ const NAMES = [
   ['traceparent', 'traceparent'],
 ] as const satisfies readonly (readonly [string, keyof Envelope])[];
 /** The same pairs for the envelope's integer fields, which are omitted when they are 0. */
-const COUNTERS = [
+const COUNTER_ATTRIBUTES = [
   ['ttl', 'ttl'],
   ['sequence', 'sequence'],
   ['haltepoch', 'haltEpoch'],
   ['dependson', 'dependsOn'],
 ] as const satisfies readonly (readonly [string, keyof Envelope])[];
 /** The same pairs for the integer fields of `Coordination`, the timing attributes that only mesh messages have. */
-const SPANS = [
+const COORDINATION_ATTRIBUTES = [
   ['arrivalwindow', 'window'],
   ['payloadweight', 'payloadWeight'],
   ['lead', 'lead'],
@@ -84,12 +84,12 @@ function toAttributes(envelope: Envelope): Record<string, unknown> {
     out.placeepoch = String(envelope.place.epoch);
   }
   out.routing = envelope.routing;
-  for (const [attribute, field] of NAMES) if (envelope[field] !== '') out[attribute] = envelope[field];
-  for (const [attribute, field] of COUNTERS) if (envelope[field] !== 0) out[attribute] = String(envelope[field]);
+  for (const [attribute, field] of STRING_ATTRIBUTES) if (envelope[field] !== '') out[attribute] = envelope[field];
+  for (const [attribute, field] of COUNTER_ATTRIBUTES) if (envelope[field] !== 0) out[attribute] = String(envelope[field]);
   if (envelope.approvals.length > 0) out.approvals = JSON.stringify(envelope.approvals);
   if (coordination !== null) {
     out.arrival = rfc3339(coordination.targetArrival);
-    for (const [attribute, field] of SPANS) out[attribute] = String(coordination[field]);
+    for (const [attribute, field] of COORDINATION_ATTRIBUTES) out[attribute] = String(coordination[field]);
     out.requires = JSON.stringify(coordination.requires);
     out.verb = coordination.verb;
     out.confidence = coordination.confidence;
@@ -109,7 +109,7 @@ function findUnrepresentable(envelope: Envelope): string | null {
   if (![id, correlation, causation ?? id].every(isId)) return 'an id is not 32 hexadecimal digits';
   if ([source, type, idempotencyKey, place?.host].includes('')) return 'its source, type, place or idempotency key is empty';
   if (dataschema !== '' && !/^[0-9a-f]{64}$/.test(dataschema)) return 'its dataschema is not a SHA-256 hash';
-  const names = [source, type, idempotencyKey, place?.host ?? '', ...NAMES.map(([, field]) => envelope[field])];
+  const names = [source, type, idempotencyKey, place?.host ?? '', ...STRING_ATTRIBUTES.map(([, field]) => envelope[field])];
   if (names.some((name) => name.length > NAME_UNITS_MAX)) return `a name is longer than ${NAME_UNITS_MAX} characters`;
   if (names.some((name) => FORBIDDEN_CHARACTER.test(name))) return 'a name contains a control character or an unpaired surrogate';
   for (const list of [approvals, coordination?.requires ?? []]) {
@@ -117,8 +117,8 @@ function findUnrepresentable(envelope: Envelope): string | null {
   }
   const times = [envelope.time, coordination?.targetArrival ?? 0];
   if (!times.every((time) => isUint48(time) && time <= TIME_MAX)) return 'a time is not in the years 1970 to 9999';
-  const counters = [place?.epoch ?? 0, ...COUNTERS.map(([, field]) => envelope[field])];
-  const integers = [...counters, ...SPANS.map(([, field]) => coordination?.[field] ?? 0)];
+  const counters = [place?.epoch ?? 0, ...COUNTER_ATTRIBUTES.map(([, field]) => envelope[field])];
+  const integers = [...counters, ...COORDINATION_ATTRIBUTES.map(([, field]) => coordination?.[field] ?? 0)];
   if (!integers.every(isUint48)) return 'a counter or duration is not an integer in 0..2^48 - 1';
   if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing))
     return 'its priority or routing is invalid';
@@ -173,64 +173,65 @@ export function readCloudEvent(bytes: Uint8Array, now: Millis): Result<Envelope>
   if (typeof event !== 'object' || event === null || Array.isArray(event)) return refused('a CloudEvent must be a JSON object');
   const attributes = new AttributeReader(event as Readonly<Record<string, Json>>);
   const envelope = readEnvelope(attributes, now);
-  const problem = attributes.problem ?? attributes.unknown() ?? findUnrepresentable(envelope);
+  const problem = attributes.problem ?? attributes.findUnreadAttribute() ?? findUnrepresentable(envelope);
   return problem === null ? { ok: true, value: envelope } : refused(`invalid CloudEvent: ${problem}`);
 }
 
-function readEnvelope(from: AttributeReader, now: Millis): Envelope {
-  if (from.text('specversion') !== '1.0') from.refuse('its specversion is not 1.0');
-  if (!/^application\/json(\s*;\s*charset=utf-8)?$/i.test(from.text('datacontenttype', 'application/json'))) {
-    from.refuse('its datacontenttype is not application/json');
+function readEnvelope(attributes: AttributeReader, now: Millis): Envelope {
+  if (attributes.text('specversion') !== '1.0') attributes.refuse('its specversion is not 1.0');
+  if (!/^application\/json(\s*;\s*charset=utf-8)?$/i.test(attributes.text('datacontenttype', 'application/json'))) {
+    attributes.refuse('its datacontenttype is not application/json');
   }
-  const [eventId, source, isTimed] = [from.text('id'), from.text('source'), from.has('time')];
-  const { time, finer } = isTimed ? from.instant('time') : { time: now, finer: '' };
+  const [eventId, source, isTimed] = [attributes.text('id'), attributes.text('source'), attributes.has('time')];
+  const { time, finer } = isTimed ? attributes.instant('time') : { time: now, finer: '' };
   const isNativeEvent = isId(eventId) && isTimed && finer === '';
   const foreign = isNativeEvent ? null : foreignEventIds(source, { id: eventId, isTimed, finer });
   const id = foreign?.id ?? (eventId as Id);
-  if (foreign !== null && from.has('idempotencykey'))
-    from.refuse(
+  if (foreign !== null && attributes.has('idempotencykey'))
+    attributes.refuse(
       'idempotencykey requires an id of 32 hexadecimal digits and a time in whole milliseconds; omit it to use the id as the key',
     );
-  const schema = from.text('dataschema', '');
-  if (schema !== '' && !schema.startsWith(SCHEMA_PREFIX)) from.refuse(`its dataschema does not begin with ${SCHEMA_PREFIX}`);
+  const schema = attributes.text('dataschema', '');
+  if (schema !== '' && !schema.startsWith(SCHEMA_PREFIX))
+    attributes.refuse(`its dataschema does not begin with ${SCHEMA_PREFIX}`);
   return {
     id,
     source,
-    type: from.text('type'),
+    type: attributes.text('type'),
     time,
-    subject: from.text('subject', ''),
+    subject: attributes.text('subject', ''),
     dataschema: schema.slice(SCHEMA_PREFIX.length),
-    data: from.any('data'),
-    correlation: from.text('correlation', id) as Id,
-    causation: from.has('causation') ? (from.text('causation') as Id) : null,
-    idempotencyKey: foreign?.idempotencyKey ?? from.text('idempotencykey', eventId),
-    ttl: from.counter('ttl'),
-    priority: from.number('priority', 1) as Priority,
-    audience: from.text('audience', ''),
-    place: from.has('place') ? { host: from.text('place'), epoch: from.counter('placeepoch') } : null,
-    routing: from.oneOf('routing', ROUTINGS, 'direct'),
-    keyId: from.text('keyid', ''),
-    session: from.text('session', ''),
-    sequence: from.counter('sequence'),
-    haltEpoch: from.counter('haltepoch'),
-    approvals: from.list('approvals'),
-    traceparent: from.text('traceparent', ''),
-    coordination: from.has('arrival') ? readCoordination(from) : null,
-    dependsOn: from.counter('dependson'),
+    data: attributes.any('data'),
+    correlation: attributes.text('correlation', id) as Id,
+    causation: attributes.has('causation') ? (attributes.text('causation') as Id) : null,
+    idempotencyKey: foreign?.idempotencyKey ?? attributes.text('idempotencykey', eventId),
+    ttl: attributes.counter('ttl'),
+    priority: attributes.number('priority', 1) as Priority,
+    audience: attributes.text('audience', ''),
+    place: attributes.has('place') ? { host: attributes.text('place'), epoch: attributes.counter('placeepoch') } : null,
+    routing: attributes.oneOf('routing', ROUTINGS, 'direct'),
+    keyId: attributes.text('keyid', ''),
+    session: attributes.text('session', ''),
+    sequence: attributes.counter('sequence'),
+    haltEpoch: attributes.counter('haltepoch'),
+    approvals: attributes.list('approvals'),
+    traceparent: attributes.text('traceparent', ''),
+    coordination: attributes.has('arrival') ? readCoordination(attributes) : null,
+    dependsOn: attributes.counter('dependson'),
   };
 }
 
-function readCoordination(from: AttributeReader): Coordination {
+function readCoordination(attributes: AttributeReader): Coordination {
   return {
-    targetArrival: from.time('arrival'),
-    window: from.counter('arrivalwindow'),
-    payloadWeight: from.counter('payloadweight'),
-    requires: from.list('requires'),
-    verb: from.oneOf('verb', COMMANDS),
-    lead: from.counter('lead'),
-    expectedProcessing: from.counter('processing'),
-    confidence: from.number('confidence', -1),
-    expectation: from.oneOf('expectation', TRINARIES),
+    targetArrival: attributes.time('arrival'),
+    window: attributes.counter('arrivalwindow'),
+    payloadWeight: attributes.counter('payloadweight'),
+    requires: attributes.list('requires'),
+    verb: attributes.oneOf('verb', COMMANDS),
+    lead: attributes.counter('lead'),
+    expectedProcessing: attributes.counter('processing'),
+    confidence: attributes.number('confidence', -1),
+    expectation: attributes.oneOf('expectation', TRINARIES),
   };
 }
 
@@ -252,7 +253,7 @@ class AttributeReader {
    * Describes the first attribute of the event that no method has read. An envelope has no field for such an attribute. Returns
    * null if all were read.
    */
-  unknown(): string | null {
+  findUnreadAttribute(): string | null {
     const name = Object.keys(this.#event).find((each) => !this.#readNames.has(each));
     return name === undefined ? null : `the attribute "${name.slice(0, 100)}" is not supported: remove it`;
   }

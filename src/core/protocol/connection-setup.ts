@@ -102,7 +102,7 @@ export class ConnectionSetup {
   ): { readonly meeting: ConnectionSetup; readonly send: Uint8Array } {
     const { list, part } = handshakeIdentity(self, now);
     const { handshake, hello } = Handshake.initiate(part, peer, seed, now);
-    return { meeting: new ConnectionSetup(self, list, part.key, handshake), send: record('hello', hello) };
+    return { meeting: new ConnectionSetup(self, list, part.key, handshake), send: encodeRecord('hello', hello) };
   }
 
   /** Creates the responding side, which accepts a hello from any known host. */
@@ -127,8 +127,8 @@ export class ConnectionSetup {
     if (!step.ok) return step;
     this.#session = step.session ?? this.#session;
     if (step.send === null) return this.#conclude(null);
-    const answer = record(kind === 'hello' ? 'reply' : 'finish', step.send);
-    return this.#conclude(concat(answer, record('contracts', this.#ownList)));
+    const answer = encodeRecord(kind === 'hello' ? 'reply' : 'finish', step.send);
+    return this.#conclude(concat(answer, encodeRecord('contracts', this.#ownList)));
   }
 
   /**
@@ -144,14 +144,15 @@ export class ConnectionSetup {
     if (!read.ok) return read;
     const identities = readIdentities(read.value);
     if (identities === null) return refuse('invalid', `${session.peer} sent no valid contract list`);
-    const agreed = this.#self.contracts.meet(identities);
-    if (!agreed.ok) return { ok: false, refusal: { ...agreed.refusal, detail: `${session.peer}: ${agreed.refusal.detail}` } };
+    const negotiation = this.#self.contracts.meet(identities);
+    if (!negotiation.ok)
+      return { ok: false, refusal: { ...negotiation.refusal, detail: `${session.peer}: ${negotiation.refusal.detail}` } };
     const understood = new Map<string, ContractMatch>();
     const same: Contract[] = [];
     for (const { type, number } of identities) {
-      const how = agreed.byNumber.get(number)!;
-      understood.set(type, how);
-      if (how.how === 'same') same.push(how.contract);
+      const match = negotiation.byNumber.get(number)!;
+      understood.set(type, match);
+      if (match.how === 'same') same.push(match.contract);
     }
     return { ok: true, value: { send, met: { session, table: new WireTable(same), understood, ownKeyId: this.#ownKeyId } } };
   }
@@ -159,7 +160,7 @@ export class ConnectionSetup {
 
 /** Encodes the reason for closing a connection. The record is not authenticated, so it serves only for diagnostics. */
 export function refusalRecord({ reason, detail }: Refusal): Uint8Array {
-  return record('refusal', utf8(canonicalJson({ reason, detail: detail.slice(0, DETAIL_MAX) })));
+  return encodeRecord('refusal', utf8(canonicalJson({ reason, detail: detail.slice(0, DETAIL_MAX) })));
 }
 
 /** Returns this host's encoded contract list (`list`), and the identity that it presents in the handshake (`part`). */
@@ -169,7 +170,7 @@ function handshakeIdentity(self: ConnectionSetupOptions, now: Millis) {
   return { part: { crypto: primitives, ring, name, key: signer(now), contracts: primitives.hash(list) }, list };
 }
 
-function record(kind: RecordKind, content: Uint8Array): Uint8Array {
+function encodeRecord(kind: RecordKind, content: Uint8Array): Uint8Array {
   const length = RECORD_HEAD_BYTES + content.length;
   assert(length <= RECORD_BYTES_MAX, `the contract list has ${length} bytes, the limit is ${RECORD_BYTES_MAX}`);
   const bytes = new Uint8Array(length);
@@ -182,12 +183,12 @@ function record(kind: RecordKind, content: Uint8Array): Uint8Array {
 
 function readIdentities(value: Json): readonly ContractIdentity[] | null {
   if (!Array.isArray(value)) return null;
-  const fits = value.every((each) => {
+  const isValid = value.every((each) => {
     if (typeof each !== 'object' || each === null || Array.isArray(each)) return false;
     const { type, minor, hash, number } = each as Record<string, Json>;
     return typeof type === 'string' && typeof hash === 'string' && typeof minor === 'number' && typeof number === 'number';
   });
-  return fits ? (value as never) : null;
+  return isValid ? (value as never) : null;
 }
 
 /** Decodes a `refusalRecord`, which may arrive at any time on a connection. */

@@ -66,66 +66,70 @@ export class Projector {
   readonly #bundle: Bundle;
   readonly #checks = new Map<JsonSchema, Checker>();
   /** Caches union choices by value during one projection. Without it, nested unions would take exponential time. */
-  readonly #chosen = new Map<unknown, readonly Choice[]>();
+  readonly #unionChoices = new Map<unknown, readonly Choice[]>();
   #dropped: string[] = [];
 
-  constructor(of: Bundle) {
-    this.#bundle = of;
+  constructor(schemaBundle: Bundle) {
+    this.#bundle = schemaBundle;
   }
 
   project(value: unknown): { readonly value: unknown; readonly dropped: readonly string[] } {
     this.#dropped = [];
     try {
-      return { value: this.#walk(this.#bundle.root, value, '', 0), dropped: this.#dropped };
+      return { value: this.#projectValue(this.#bundle.root, value, '', 0), dropped: this.#dropped };
     } finally {
-      this.#chosen.clear();
+      this.#unionChoices.clear();
     }
   }
 
   /** Projects `value` onto `schema` recursively. Returns the same object if nothing was dropped from it. */
-  #walk(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
+  #projectValue(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
     if (typeof schema === 'boolean' || value === null || typeof value !== 'object' || depth > DEPTH_MAX) return value;
     let out: unknown = value;
     // Skip references in a malformed schema, where they could form a cycle that never descends into the value.
     if (typeof schema.$ref === 'string' && this.#bundle.malformed === null) {
       const target = this.#bundle.defs[schema.$ref.slice('#/$defs/'.length)];
-      if (target !== undefined) out = this.#walk(target, out, path, depth);
+      if (target !== undefined) out = this.#projectValue(target, out, path, depth);
     }
-    if (Array.isArray(schema.allOf)) for (const part of schema.allOf as JsonSchema[]) out = this.#walk(part, out, path, depth);
+    if (Array.isArray(schema.allOf))
+      for (const part of schema.allOf as JsonSchema[]) out = this.#projectValue(part, out, path, depth);
     for (const keyword of ['anyOf', 'oneOf']) {
       if (Array.isArray(schema[keyword])) out = this.#projectUnion(schema[keyword] as JsonSchema[], out, path, depth);
     }
-    return Array.isArray(out) ? this.#array(schema, out, path, depth) : this.#object(schema, out as object, path, depth);
+    return Array.isArray(out)
+      ? this.#projectArray(schema, out, path, depth)
+      : this.#projectObject(schema, out as object, path, depth);
   }
 
-  #array(schema: SchemaObject, value: readonly unknown[], path: string, depth: number): readonly unknown[] {
+  #projectArray(schema: SchemaObject, value: readonly unknown[], path: string, depth: number): readonly unknown[] {
     const prefix = Array.isArray(schema.prefixItems) ? (schema.prefixItems as JsonSchema[]) : [];
     const rest = (schema.items ?? true) as JsonSchema;
     let changed = false;
     const out = value.map((each, i) => {
-      const kept = this.#walk(prefix[i] ?? rest, each, `${path}/${i}`, depth + 1);
+      const kept = this.#projectValue(prefix[i] ?? rest, each, `${path}/${i}`, depth + 1);
       changed ||= kept !== each;
       return kept;
     });
     return changed ? out : value;
   }
 
-  #object(schema: SchemaObject, value: object, path: string, depth: number): unknown {
+  #projectObject(schema: SchemaObject, value: object, path: string, depth: number): unknown {
     const properties = isSchemaObject(schema.properties) ? schema.properties : {};
     const patterns = isSchemaObject(schema.patternProperties) ? Object.entries(schema.patternProperties) : [];
     const rest = (schema.additionalProperties ?? true) as JsonSchema;
     const out: Record<string, unknown> = {};
     let changed = false;
     for (const [name, each] of Object.entries(value)) {
-      const own = Object.hasOwn(properties, name) ? [properties[name] as JsonSchema] : [];
-      for (const [pattern, part] of patterns) if (new RegExp(pattern, 'u').test(name)) own.push(part as JsonSchema);
-      if (own.length === 0 && rest === false) {
+      const propertySchemas = Object.hasOwn(properties, name) ? [properties[name] as JsonSchema] : [];
+      for (const [pattern, part] of patterns) if (new RegExp(pattern, 'u').test(name)) propertySchemas.push(part as JsonSchema);
+      if (propertySchemas.length === 0 && rest === false) {
         changed = true;
         if (this.#dropped.length < DROPPED_MAX) this.#dropped.push(`${path}/${name}`);
         continue;
       }
       let kept: unknown = each;
-      for (const part of own.length === 0 ? [rest] : own) kept = this.#walk(part, kept, `${path}/${name}`, depth + 1);
+      for (const part of propertySchemas.length === 0 ? [rest] : propertySchemas)
+        kept = this.#projectValue(part, kept, `${path}/${name}`, depth + 1);
       changed ||= kept !== each;
       Object.defineProperty(out, name, { value: kept, enumerable: true, configurable: true, writable: true });
     }
@@ -139,21 +143,21 @@ export class Projector {
   #projectUnion(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): unknown {
     if (parts.some((part) => this.#accepts(part, value))) return value;
     const before = this.#dropped;
-    let choice = this.#chosen.get(value)?.find((each) => each.parts === parts && each.path === path);
+    let choice = this.#unionChoices.get(value)?.find((each) => each.parts === parts && each.path === path);
     if (choice === undefined) {
-      choice = this.#choose(parts, value, path, depth);
-      this.#chosen.set(value, [...(this.#chosen.get(value) ?? []), choice]);
+      choice = this.#chooseBranch(parts, value, path, depth);
+      this.#unionChoices.set(value, [...(this.#unionChoices.get(value) ?? []), choice]);
     }
     this.#dropped = [...before, ...choice.dropped].slice(0, DROPPED_MAX);
     return choice.kept;
   }
 
   /** Projects the value onto each branch, and picks the valid result with the longest JSON text. */
-  #choose(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): Choice {
+  #chooseBranch(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): Choice {
     let best: { readonly kept: unknown; readonly dropped: string[]; readonly size: number } | null = null;
     for (const part of parts) {
       this.#dropped = [];
-      const kept = this.#walk(part, value, path, depth);
+      const kept = this.#projectValue(part, value, path, depth);
       const size = JSON.stringify(kept).length;
       if (this.#accepts(part, kept) && (best === null || size > best.size)) best = { kept, dropped: this.#dropped, size };
     }
@@ -168,7 +172,7 @@ export class Projector {
 }
 
 /** Keywords under which dropping a property can make a valid value invalid, or the other way round. */
-const SENSITIVE = [
+const DROP_SENSITIVE_KEYWORDS = [
   'oneOf',
   'not',
   'if',
@@ -184,22 +188,23 @@ const SENSITIVE = [
   'allOf',
 ];
 /** Keywords that describe the properties of an object or the items of an array. */
-const SHAPE = ['properties', 'additionalProperties', 'patternProperties', 'required', 'items', 'prefixItems'];
+const STRUCTURE_KEYWORDS = ['properties', 'additionalProperties', 'patternProperties', 'required', 'items', 'prefixItems'];
 
 /**
  * Whether two procedures accept the same messages: projecting and then validating, and validating against the schema with its
  * closed objects opened. If they do, the compatibility checker (`evolution.ts`) can reason about the opened schema. Otherwise the
  * checker must use the original schema, and accepts fewer changes. Every built-in contract is projectable.
  */
-export function isProjectable(of: Bundle): boolean {
+export function isProjectable(schemaBundle: Bundle): boolean {
   const isSimple = (part: JsonSchema): boolean => {
     if (typeof part === 'boolean') return true;
-    const inPlace = part.anyOf !== undefined || part.$ref !== undefined;
-    const shaped = SHAPE.some((keyword) => part[keyword] !== undefined);
+    const hasUnionOrRef = part.anyOf !== undefined || part.$ref !== undefined;
+    const hasStructure = STRUCTURE_KEYWORDS.some((keyword) => part[keyword] !== undefined);
     // Projection cannot change scalars, so it cannot break their uniqueness.
     const scalars =
       part.uniqueItems === true && isSchemaObject(part.items) && isScalar(part.items) && part.prefixItems === undefined;
-    if (SENSITIVE.some((keyword) => part[keyword] !== undefined && !(keyword === 'uniqueItems' && scalars))) return false;
+    if (DROP_SENSITIVE_KEYWORDS.some((keyword) => part[keyword] !== undefined && !(keyword === 'uniqueItems' && scalars)))
+      return false;
     // A closed object that requires an undeclared property accepts nothing, but its opened form would accept values.
     const known = isSchemaObject(part.properties) ? part.properties : {};
     if (
@@ -207,13 +212,13 @@ export function isProjectable(of: Bundle): boolean {
       (part.required as string[] | undefined)?.some((name) => !Object.hasOwn(known, name))
     )
       return false;
-    if ((inPlace && shaped) || (part.anyOf !== undefined && part.$ref !== undefined)) return false;
+    if ((hasUnionOrRef && hasStructure) || (part.anyOf !== undefined && part.$ref !== undefined)) return false;
     let fits = true;
     mapSchemas(part, (each) => ((fits &&= isSimple(each)), each));
     return fits;
   };
   // `trouble` lists the features of the schema that the compatibility checker cannot analyze.
-  return of.trouble.length === 0 && [of.root, ...Object.values(of.defs)].every(isSimple);
+  return schemaBundle.trouble.length === 0 && [schemaBundle.root, ...Object.values(schemaBundle.defs)].every(isSimple);
 }
 
 const isScalar = (part: SchemaObject): boolean =>
@@ -223,16 +228,16 @@ const isScalar = (part: SchemaObject): boolean =>
  * Removes every `additionalProperties: false`. If `isProjectable` is true, the result describes what a projecting consumer
  * accepts.
  */
-export function openClosedObjects(of: Bundle): Bundle {
+export function openClosedObjects(schemaBundle: Bundle): Bundle {
   const open = (part: JsonSchema): JsonSchema => {
     if (typeof part === 'boolean') return part;
     const { additionalProperties, ...rest } = mapSchemas(part, open);
     return additionalProperties === undefined || additionalProperties === false ? rest : { ...rest, additionalProperties };
   };
   return {
-    root: open(of.root),
-    defs: Object.fromEntries(Object.entries(of.defs).map(([key, part]) => [key, open(part)])),
-    trouble: of.trouble,
-    malformed: of.malformed,
+    root: open(schemaBundle.root),
+    defs: Object.fromEntries(Object.entries(schemaBundle.defs).map(([key, part]) => [key, open(part)])),
+    trouble: schemaBundle.trouble,
+    malformed: schemaBundle.malformed,
   };
 }

@@ -43,7 +43,7 @@ export class ContractRegistry {
   readonly #byType = new Map<string, Contract>();
   readonly #byNumber = new Map<number, Contract>();
   readonly #numbers = new Map<string, number>();
-  #next = FLEET_CONTRACTS_FROM;
+  #nextNumber = FLEET_CONTRACTS_FROM;
 
   /**
    * Registers a contract. Adding the same one again has no effect. Throws `InvariantError` if a different contract has its type
@@ -57,11 +57,11 @@ export class ContractRegistry {
         same,
         `${contract.type} is already registered with hash ${known.hash.slice(0, 12)}, not ${contract.hash.slice(0, 12)}: raise minor`,
       );
-      const at = this.#numbers.get(contract.type);
-      assert(number === undefined || number === at, `${contract.type} has the number ${at}, not ${number}`);
+      const wireNumber = this.#numbers.get(contract.type);
+      assert(number === undefined || number === wireNumber, `${contract.type} has the number ${wireNumber}, not ${number}`);
       return;
     }
-    const at = number ?? this.#next;
+    const at = number ?? this.#nextNumber;
     assert(
       Number.isInteger(at) && at >= 1 && at <= CONTRACT_NUMBER_MAX,
       `${contract.type}: ${at} is not a valid contract number`,
@@ -71,7 +71,7 @@ export class ContractRegistry {
     this.#byType.set(contract.type, contract);
     this.#byNumber.set(at, contract);
     this.#numbers.set(contract.type, at);
-    while (this.#byNumber.has(this.#next)) this.#next += 1;
+    while (this.#byNumber.has(this.#nextNumber)) this.#nextNumber += 1;
   }
 
   get(type: string): Contract | undefined {

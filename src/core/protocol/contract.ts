@@ -135,7 +135,7 @@ const NAME = /^([a-z][a-z0-9-]*)\.(intent|event|state|audit|dlq)\.([a-z][a-z0-9-
 const SHORT_NAME = /^([a-z][a-z0-9-]*)(?:\.(v[1-9][0-9]*))?$/;
 const NAME_CHARS_MAX = 200;
 
-const aName = is.rule(
+const contractNameRule = is.rule(
   'a short name such as "ticket" or "ticket.v2" (lower-case letters, digits and hyphens), or domain.kind.name.vN, where kind is intent, event, state, audit or dlq',
   (name) => typeof name === 'string' && name.length <= NAME_CHARS_MAX && (NAME.test(name) || SHORT_NAME.test(name)),
 );
@@ -192,7 +192,7 @@ export function defineContract(
   schema: TSchema | StandardSchema,
   options: ContractOptions<TSchema | StandardSchema | undefined> = {},
 ): Contract {
-  checkArgument('defineContract', 'name', name, aName);
+  checkArgument('defineContract', 'name', name, contractNameRule);
   checkOptions<ContractOptions>(name, options, OPTIONS);
   const short = SHORT_NAME.exec(name);
   // Only a gated message of kind `intent` needs its author's own signature.
@@ -200,7 +200,7 @@ export function defineContract(
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
-  return assemble(type, data, result === undefined ? null : createValidator(`the result of ${type}`, result), terms, {
+  return buildContract(type, data, result === undefined ? null : createValidator(`the result of ${type}`, result), terms, {
     encrypted,
     user,
   });
@@ -215,21 +215,21 @@ export function builtInContract<S extends TSchema>(
   schema: S,
   terms: Partial<ContractTerms> = {},
 ): Contract<SchemaOutput<S>, SchemaOutput<undefined>, SchemaInput<S>> {
-  return assemble(type, jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema), null, terms);
+  return buildContract(type, jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema), null, terms);
 }
 
 /** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */
 export function restoreContract(type: string, schema: TSchema, terms: Partial<ContractTerms> = {}): Contract {
   checkArgument('contract', 'type', type, is.matching(NAME, 'domain.kind.name.vN'));
   checkOptions<ContractOptions>(type, terms, OPTIONS);
-  return assemble(type, jsonSchemaValidator(type, schema), null, terms);
+  return buildContract(type, jsonSchemaValidator(type, schema), null, terms);
 }
 
 /**
  * Applies the default options, checks that every field which an option names exists in the schema, and builds the frozen
  * contract.
  */
-function assemble<T, R, I>(
+function buildContract<T, R, I>(
   type: string,
   data: Validator<T, I>,
   result: Validator<R> | null,

@@ -70,7 +70,7 @@ const FLAG_BYTES = sizesByFlags([0, 0, 0, 0, 16, COORDINATION_BYTES, 2, 8]);
 const MORE_FLAG_BYTES = sizesByFlags([16, 6, 6, 6, 2, 2, 2, 2]);
 /** The header size with every optional field, including the name lengths of a contract that was not negotiated. */
 const HEAD_BYTES_MAX = MESSAGE_BYTES_MIN + FLAG_BYTES[255]! + MORE_FLAG_BYTES[255]! + 4;
-const SHARED_MAX = 255;
+const SHARED_PREFIX_MAX = 255;
 
 function sizesByFlags(bytes: readonly number[]): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, flags) => bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0));
@@ -88,14 +88,14 @@ export const TRINARIES: readonly Trinary[] = ['ready', 'conflict', 'transit'];
 export function writeEnvelope(to: Writer, envelope: Envelope, table: WireTable): Refusal | null {
   const start = to.at;
   to.text = '';
-  if (write(to, envelope, table, start)) return null;
+  if (writeMessage(to, envelope, table, start)) return null;
   to.at = start;
   to.text = '';
   return { reason: 'invalid', detail: `message ${envelope.id} (${envelope.type}) cannot be sent: ${to.explain()}` };
 }
 
 /** A scratch writer without a size limit, because a local message can be large: a run starts with thousands of tasks. */
-const probe = new Writer(Infinity);
+const validationWriter = new Writer(Infinity);
 const EMPTY_WIRE_TABLE = new WireTable([]);
 
 /**
@@ -103,8 +103,8 @@ const EMPTY_WIRE_TABLE = new WireTable([]);
  * value which is not JSON or exceeds a limit.
  */
 export function findEncodingProblem(envelope: Envelope): Refusal | null {
-  probe.reset(0);
-  return writeEnvelope(probe, envelope, EMPTY_WIRE_TABLE);
+  validationWriter.reset(0);
+  return writeEnvelope(validationWriter, envelope, EMPTY_WIRE_TABLE);
 }
 
 /**
@@ -112,19 +112,19 @@ export function findEncodingProblem(envelope: Envelope): Refusal | null {
  * collect in `to.text` and are flushed at the end. Like the helpers below, it returns false after recording the problem with
  * `to.refuse`.
  */
-function write(to: Writer, envelope: Envelope, table: WireTable, start: number): boolean {
+function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: number): boolean {
   const { coordination, approvals, id, idempotencyKey, place, correlation, causation } = envelope;
   const entry = table.find(envelope.type, envelope.dataschema);
-  const requires = coordination === null ? 0 : coordination.requires.length;
-  if (approvals.length > LIST_MAX || requires > LIST_MAX) {
-    return to.refuse(`it has ${approvals.length} approvals and ${requires} capabilities, the limit is ${LIST_MAX} each`);
+  const capabilityCount = coordination === null ? 0 : coordination.requires.length;
+  if (approvals.length > LIST_MAX || capabilityCount > LIST_MAX) {
+    return to.refuse(`it has ${approvals.length} approvals and ${capabilityCount} capabilities, the limit is ${LIST_MAX} each`);
   }
   const routing = ROUTINGS.indexOf(envelope.routing);
   const { priority } = envelope;
   if (routing < 0 || !(priority === 0 || priority === 1 || priority === 2 || priority === 3)) {
     return to.refuse(`its routing (${envelope.routing}) or priority (${priority}) is invalid`);
   }
-  if (!to.reserve(HEAD_BYTES_MAX + 2 * (approvals.length + requires))) return false;
+  if (!to.reserve(HEAD_BYTES_MAX + 2 * (approvals.length + capabilityCount))) return false;
   const { bytes } = to;
   const { source, subject, audience, keyId, session, traceparent, sequence, haltEpoch, dependsOn } = envelope;
   const moreFlags =
@@ -135,7 +135,7 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
     (keyId === '' ? 0 : HAS_KEY_ID) |
     (session === '' ? 0 : HAS_SESSION) |
     (traceparent === '' ? 0 : HAS_TRACE) |
-    (approvals.length + requires === 0 ? 0 : HAS_LISTS);
+    (approvals.length + capabilityCount === 0 ? 0 : HAS_LISTS);
   putU16(bytes, start + 4, entry?.number ?? 0);
   bytes[start + 6] =
     priority |
@@ -176,21 +176,21 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
   }
   if ((moreFlags & HAS_LISTS) !== 0) {
     bytes[to.at] = approvals.length;
-    bytes[to.at + 1] = requires;
+    bytes[to.at + 1] = capabilityCount;
     to.at += 2;
   }
   for (const approval of approvals) if (!appendName(to, approval)) return false;
   if (coordination !== null && !putCoordination(to, coordination)) return false;
   if (place !== null && !(appendUint48(to, place.epoch) && appendName(to, place.host))) return false;
   if (entry === undefined && !(appendName(to, envelope.type) && appendName(to, envelope.dataschema))) return false;
-  const units = to.text.length;
+  const nameCodeUnits = to.text.length;
   const payloadAt = to.at;
   if (!(entry?.shape ?? ANY_SHAPE).write(envelope.data, to)) return false;
   const { text } = to;
   const numbers = to.at - payloadAt;
   const written = to.flushText(); // one UTF-8 conversion for both the names and the payload
   if (written < 0) return false;
-  const names = written === text.length ? units : utf8Length(text.slice(0, units));
+  const names = written === text.length ? nameCodeUnits : utf8Length(text.slice(0, nameCodeUnits));
   if (names > NAMES_BYTES_MAX) return to.refuse(`its names take ${names} bytes, the limit is ${NAMES_BYTES_MAX}`);
   // Use `to.bytes` again, because the buffer may have grown while the payload was written.
   putU16(to.bytes, start + 8, names);
@@ -209,7 +209,7 @@ let lastShared = 0;
  */
 function sharedPrefixLength(source: string, audience: string): number {
   if (source === lastSource && audience === lastAudience) return lastShared;
-  const most = Math.min(source.length, audience.length, SHARED_MAX);
+  const most = Math.min(source.length, audience.length, SHARED_PREFIX_MAX);
   let shared = 0;
   while (shared < most && source.charCodeAt(shared) === audience.charCodeAt(shared) && source.charCodeAt(shared) < 0x80)
     shared += 1;
@@ -357,7 +357,7 @@ export class WireMessage {
   data(): Result<unknown> {
     const start = this.#start;
     const number = u16(this.#bytes, start + 4);
-    const numbers = numbersAt(this.#bytes, start);
+    const numbers = numericSectionOffset(this.#bytes, start);
     const names = numbers + u32(this.#bytes, start + 10);
     const text = names + u16(this.#bytes, start + 8);
     const end = start + this.length;
@@ -384,17 +384,17 @@ function corrupt(problem: string): { readonly ok: false; readonly refusal: Refus
 }
 
 /** The offset of the payload's numeric section, or NaN if the list counts lie beyond the buffer. */
-function numbersAt(bytes: Uint8Array, start: number): number {
+function numericSectionOffset(bytes: Uint8Array, start: number): number {
   const [flags, moreFlags] = [bytes[start + 6]!, bytes[start + 7]!];
   const end =
     start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_FLAG_BYTES[moreFlags]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
   if ((moreFlags & HAS_LISTS) === 0) return end;
-  const lists = listsAt(start, flags, moreFlags);
+  const lists = listCountsOffset(start, flags, moreFlags);
   return end + 2 * (bytes[lists]! + bytes[lists + 1]!);
 }
 
 /** The offset of the two list counts. */
-function listsAt(start: number, flags: number, moreFlags: number): number {
+function listCountsOffset(start: number, flags: number, moreFlags: number): number {
   return start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! + MORE_FLAG_BYTES[moreFlags & ~HAS_LISTS]!;
 }
 
@@ -417,12 +417,12 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const hasCoordination = (flags & HAS_COORDINATION) !== 0;
   const entry = table.at(number);
   if (number !== 0 && entry === undefined) return `its contract number ${number} was not negotiated`;
-  const lists = listsAt(start, flags, moreFlags);
+  const lists = listCountsOffset(start, flags, moreFlags);
   const approvals = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists]!;
-  const requires = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists + 1]!;
-  if (!hasCoordination && requires > 0) return 'it requires capabilities but has no coordination';
-  if (approvals > LIST_MAX || requires > LIST_MAX) return `a list is longer than ${LIST_MAX}`;
-  const names = numbersAt(bytes, start) + u32(bytes, start + 10);
+  const capabilityCount = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists + 1]!;
+  if (!hasCoordination && capabilityCount > 0) return 'it requires capabilities but has no coordination';
+  if (approvals > LIST_MAX || capabilityCount > LIST_MAX) return `a list is longer than ${LIST_MAX}`;
+  const names = numericSectionOffset(bytes, start) + u32(bytes, start + 10);
   const length = u16(bytes, start + 8);
   if (!(names + length <= start + u32(bytes, start))) return 'its names exceed its declared length';
   const ids = 16 * (1 + (hasCorrelation ? 1 : 0) + (hasCause ? 1 : 0));
@@ -461,9 +461,9 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   for (let i = 0; i < approvals; i++) approved.push(readName(true));
   let coordination: Coordination | null = null;
   if (hasCoordination) {
-    coordination = readCoordination(bytes, at, requires, from);
+    coordination = readCoordination(bytes, at, capabilityCount, from);
     if (coordination === null) return 'its coordination is invalid';
-    at += COORDINATION_BYTES + 2 * requires;
+    at += COORDINATION_BYTES + 2 * capabilityCount;
   }
   let place: Place | null = null;
   if ((flags & HAS_PLACE) !== 0) {
@@ -501,13 +501,13 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   };
 }
 
-function readCoordination(bytes: Uint8Array, at: number, requires: number, from: NameReader): Coordination | null {
+function readCoordination(bytes: Uint8Array, at: number, capabilityCount: number, from: NameReader): Coordination | null {
   const confidence = u16(bytes, at + 30);
   const verb = COMMANDS[bytes[at + 32]!];
   const expectation = TRINARIES[bytes[at + 33]!];
   if (confidence > 1000 || verb === undefined || expectation === undefined) return null;
   const names: string[] = [];
-  for (let i = 0; i < requires; i++) names.push(from.next(u16(bytes, at + COORDINATION_BYTES + 2 * i)));
+  for (let i = 0; i < capabilityCount; i++) names.push(from.next(u16(bytes, at + COORDINATION_BYTES + 2 * i)));
   return {
     targetArrival: u48(bytes, at),
     window: u48(bytes, at + 6),
@@ -525,26 +525,26 @@ function readCoordination(bytes: Uint8Array, at: number, requires: number, from:
 class NameReader {
   readonly #text: string;
   /** True if the text has non-ASCII characters. Only then can a name end inside a surrogate pair. */
-  readonly #wide: boolean;
+  readonly #hasNonAscii: boolean;
   #at: number;
-  #broken = false;
+  #isInvalid = false;
 
-  constructor(text: string, at: number, wide: boolean) {
+  constructor(text: string, at: number, hasNonAscii: boolean) {
     this.#text = text;
     this.#at = at;
-    this.#wide = wide;
+    this.#hasNonAscii = hasNonAscii;
   }
 
   next(length: number): string {
     if (length === 0) return '';
     const name = this.#text.substring(this.#at, this.#at + length);
     this.#at += length;
-    if (length > NAME_UNITS_MAX || (this.#wide && splitsSurrogatePair(name))) this.#broken = true;
+    if (length > NAME_UNITS_MAX || (this.#hasNonAscii && splitsSurrogatePair(name))) this.#isInvalid = true;
     return name;
   }
 
   /** True if the names were valid and used up exactly the whole text. */
   get isDone(): boolean {
-    return !this.#broken && this.#at === this.#text.length;
+    return !this.#isInvalid && this.#at === this.#text.length;
   }
 }

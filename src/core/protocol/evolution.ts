@@ -72,7 +72,7 @@ export function compareVersions(before: Version, after: Version): Evolution {
   const [old, current] = [new CompiledSchema(before.schema), new CompiledSchema(after.schema)];
   const terms = compareTerms(before.terms ?? {}, after.terms ?? {});
   const strict = checkBothDirections(old, current, 'strict');
-  const live = withTerms(checkBothDirections(old, current, 'live'), terms);
+  const live = applyOptionChanges(checkBothDirections(old, current, 'live'), terms);
   const same = strict.full && schemaText(before.schema) === schemaText(after.schema) && terms.length === 0;
   const termsBump = terms.reduce<Bump>((most, { bump }) => (RANK[bump] > RANK[most] ? bump : most), 'patch');
   const bump: Bump = same ? 'none' : !live.full ? 'major' : strict.full ? termsBump : termsBump === 'major' ? 'major' : 'minor';
@@ -81,9 +81,9 @@ export function compareVersions(before: Version, after: Version): Evolution {
 
 const RANK: Readonly<Record<Bump, number>> = { none: 0, patch: 1, minor: 2, major: 3 };
 
-function checkBothDirections(old: CompiledSchema, current: CompiledSchema, as: 'strict' | 'live'): Compatibility {
-  const backward = checkInclusion(old, current, as);
-  const forward = checkInclusion(current, old, as);
+function checkBothDirections(old: CompiledSchema, current: CompiledSchema, mode: 'strict' | 'live'): Compatibility {
+  const backward = checkInclusion(old, current, mode);
+  const forward = checkInclusion(current, old, mode);
   return { backward, forward, full: backward.answer === 'yes' && forward.answer === 'yes' };
 }
 
@@ -115,44 +115,44 @@ class CompiledSchema {
     return this.#compiled.Check(document);
   }
 
-  canRead(document: unknown, as: 'strict' | 'live'): boolean {
-    return this.#compiled.Check(document) || (as === 'live' && this.#compiled.Check(this.projector.project(document).value));
+  canRead(document: unknown, mode: 'strict' | 'live'): boolean {
+    return this.#compiled.Check(document) || (mode === 'live' && this.#compiled.Check(this.projector.project(document).value));
   }
 
-  explain(document: unknown, as: 'strict' | 'live'): { readonly path: string; readonly rule: string } {
-    const received = as === 'live' ? this.projector.project(document).value : document;
+  explain(document: unknown, mode: 'strict' | 'live'): { readonly path: string; readonly rule: string } {
+    const received = mode === 'live' ? this.projector.project(document).value : document;
     const [first] = this.#compiled.Errors(received)[1];
     const rule = first?.message === 'schema is false' ? 'is not allowed by the schema' : (first?.message ?? 'is rejected');
     return { path: first?.instancePath || '/', rule };
   }
 }
 
-/** Whether a consumer with the schema `to` accepts everything that a producer with the schema `from` may send. */
-function checkInclusion(from: CompiledSchema, to: CompiledSchema, as: 'strict' | 'live'): CompatibilityAnswer {
-  const malformed = from.malformed ?? to.malformed;
+/** Whether a consumer with the schema `consumer` accepts everything that a producer with the schema `producer` may send. */
+function checkInclusion(producer: CompiledSchema, consumer: CompiledSchema, mode: 'strict' | 'live'): CompatibilityAnswer {
+  const malformed = producer.malformed ?? consumer.malformed;
   if (malformed !== null) return { answer: 'unsure', path: '/', rule: malformed };
-  if (schemaText(normalizeSchema(from.schema)) === schemaText(normalizeSchema(to.schema))) return { answer: 'yes' };
-  if (hasUntypedUnevaluated(from.schema) || hasUntypedUnevaluated(to.schema))
+  if (schemaText(normalizeSchema(producer.schema)) === schemaText(normalizeSchema(consumer.schema))) return { answer: 'yes' };
+  if (hasUntypedUnevaluated(producer.schema) || hasUntypedUnevaluated(consumer.schema))
     return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
   // `trouble` lists the schema features that the prover does not support. If there are any, only the search can decide.
-  const trouble = [...from.of.trouble, ...to.of.trouble];
+  const trouble = [...producer.of.trouble, ...consumer.of.trouble];
   let unproven: NotShown | null = { path: '', rule: trouble[0] ?? '' };
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
   if (trouble.length === 0) {
-    unproven = prove(part(from.of), part(to.of));
+    unproven = proveInclusion(part(producer.of), part(consumer.of));
     // A strict proof failed, so try again with what a live consumer accepts. For a projectable schema, that is exactly the schema
     // with every `additionalProperties: false` removed.
-    if (unproven !== null && as === 'live' && isProjectable(to.of)) {
-      const live = prove(part(from.of), part(openClosedObjects(to.of)));
+    if (unproven !== null && mode === 'live' && isProjectable(consumer.of)) {
+      const live = proveInclusion(part(producer.of), part(openClosedObjects(consumer.of)));
       unproven = live;
     }
     if (unproven === null) return { answer: 'yes' };
   }
-  const isCounterExample = (document: unknown): boolean => from.canWrite(document) && !to.canRead(document, as);
-  const found = search(part(from.of), part(to.of), isCounterExample);
+  const isCounterExample = (document: unknown): boolean => producer.canWrite(document) && !consumer.canRead(document, mode);
+  const found = findCounterExample(part(producer.of), part(consumer.of), isCounterExample);
   if (found === null) return { answer: 'unsure', path: unproven.path || '/', rule: unproven.rule };
   const counterExample = shrink(found.document, isCounterExample);
-  return { answer: 'no', ...to.explain(counterExample, as), counterExample };
+  return { answer: 'no', ...consumer.explain(counterExample, mode), counterExample };
 }
 
 /**
@@ -172,7 +172,7 @@ function hasUntypedUnevaluated(schema: unknown): boolean {
  * Tries to prove that every document of `inner` is valid under `outer`. Returns null on success, and otherwise where the proof
  * failed.
  */
-function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null {
+function proveInclusion(inner: readonly Part[], outer: readonly Part[]): NotShown | null {
   try {
     return new Inclusion(new Effort(EFFORT_MAX)).prove(inner, outer);
   } catch (error) {
@@ -183,7 +183,7 @@ function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null 
 }
 
 /** Looks for a counterexample among generated documents, first in a small sample and then in a large one. */
-function search(
+function findCounterExample(
   inner: readonly Part[],
   outer: readonly Part[],
   isCounterExample: (document: unknown) => boolean,
@@ -210,21 +210,21 @@ export function sampleDocuments(schema: unknown, max: number): readonly unknown[
 function shrink(document: unknown, isCounterExample: (document: unknown) => boolean): unknown {
   let best = document;
   let tries = 0;
-  const smaller = (value: unknown): unknown[] => {
+  const smallerVariants = (value: unknown): unknown[] => {
     if (Array.isArray(value)) {
-      const less = value.map((_, i) => value.filter((__, j) => i !== j));
-      return [...less, ...value.flatMap((each, i) => smaller(each).map((one) => value.with(i, one)))];
+      const withOneRemoved = value.map((_, i) => value.filter((__, j) => i !== j));
+      return [...withOneRemoved, ...value.flatMap((each, i) => smallerVariants(each).map((one) => value.with(i, one)))];
     }
     if (!isSchemaObject(value)) return [];
     const entries = Object.entries(value);
     const less = entries.map(([name]) => Object.fromEntries(entries.filter(([other]) => other !== name)));
-    const inside = entries.flatMap(([name, each]) =>
-      smaller(each).map((one) => Object.fromEntries(entries.map(([other, was]) => [other, other === name ? one : was]))),
+    const withOneShrunk = entries.flatMap(([name, each]) =>
+      smallerVariants(each).map((one) => Object.fromEntries(entries.map(([other, was]) => [other, other === name ? one : was]))),
     );
-    return [...less, ...inside];
+    return [...less, ...withOneShrunk];
   };
   for (;;) {
-    const next = smaller(best)
+    const next = smallerVariants(best)
       .slice(0, SHRINK_MAX)
       .find((each) => {
         tries += 1;
@@ -263,12 +263,12 @@ function compareTerms(old: Partial<ContractTerms>, current: Partial<ContractTerm
 }
 
 /** Changes each `yes` to `no` if a changed contract option breaks compatibility. */
-function withTerms(live: Compatibility, terms: readonly TermChange[]): Compatibility {
+function applyOptionChanges(live: Compatibility, terms: readonly TermChange[]): Compatibility {
   const breaking = terms.find(({ bump }) => bump === 'major');
   if (breaking === undefined) return live;
   const no: CompatibilityAnswer = { answer: 'no', path: `terms/${breaking.term}`, rule: breaking.why, counterExample: null };
-  const or = (answer: CompatibilityAnswer): CompatibilityAnswer => (answer.answer === 'yes' ? no : answer);
-  return { backward: or(live.backward), forward: or(live.forward), full: false };
+  const overrideYes = (answer: CompatibilityAnswer): CompatibilityAnswer => (answer.answer === 'yes' ? no : answer);
+  return { backward: overrideYes(live.backward), forward: overrideYes(live.forward), full: false };
 }
 
 /**

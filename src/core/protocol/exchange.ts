@@ -99,7 +99,7 @@ export class Exchange {
   readonly #queues = new Map<string, Queue>();
   #ready: Queue[] = [];
   #waiting = 0;
-  #earliest = Number.POSITIVE_INFINITY;
+  #earliestExpiry = Number.POSITIVE_INFINITY;
   #sentWithoutMembers = 0;
   #delivering = false;
 
@@ -119,7 +119,7 @@ export class Exchange {
 
   /** A lower bound on the next expiry of a queued message, or Infinity if none is queued. */
   get expiry(): Millis {
-    return this.#waiting === 0 ? Number.POSITIVE_INFINITY : this.#earliest;
+    return this.#waiting === 0 ? Number.POSITIVE_INFINITY : this.#earliestExpiry;
   }
 
   /** The number of messages that were sent to a group or topic without members. */
@@ -133,7 +133,7 @@ export class Exchange {
     if (queue.kind !== 'fan') return this.#enqueue(queue, envelope);
     for (const target of this.#fanOutTargets(queue)) {
       if (target === queue) this.#enqueue(queue, envelope);
-      else this.#copy(target, envelope);
+      else this.#enqueueCopy(target, envelope);
     }
   }
 
@@ -152,7 +152,7 @@ export class Exchange {
     const queue = this.#ensureQueue(address);
     if (queue === null) return this.#refuseAddress(envelope);
     if (address === deliveryAddress(envelope)) this.#enqueue(queue, envelope);
-    else this.#copy(queue, envelope);
+    else this.#enqueueCopy(queue, envelope);
   }
 
   /** The number of messages queued for this audience. For a group or topic, the longest queue among its members. */
@@ -239,13 +239,13 @@ export class Exchange {
 
   /** Removes and reports expired messages. It scans all queued messages, so call it at `expiry` and at most once a second. */
   sweep(now: Millis): void {
-    this.#earliest = Number.POSITIVE_INFINITY; // reset first, because `onUndelivered` may send
+    this.#earliestExpiry = Number.POSITIVE_INFINITY; // reset first, because `onUndelivered` may send
     for (const queue of this.#queues.values()) {
       if (queue.lanes.size === 0) continue;
       const expired = queue.lanes.remove((envelope) => {
         const expiry = expiresAt(envelope);
         if (expiry < now) return true;
-        if (expiry < this.#earliest) this.#earliest = expiry;
+        if (expiry < this.#earliestExpiry) this.#earliestExpiry = expiry;
         return false;
       });
       this.#waiting -= expired.length;
@@ -262,11 +262,11 @@ export class Exchange {
       const envelope = queue.lanes.peek(deliverableLane(queue));
       if (envelope === undefined) break;
       if (expiresAt(envelope) < now) {
-        this.#take(queue, envelope.priority);
+        this.#dequeue(queue, envelope.priority);
         this.#expire(queue, envelope, now);
       } else if (queue.receive(envelope, queue.grade === 'demoted')) {
         // It is still the head of its lane, because anything that the receiver sent was appended.
-        this.#take(queue, envelope.priority);
+        this.#dequeue(queue, envelope.priority);
       } else {
         queue.open = (envelope.priority - 1) as Priority | -1;
       }
@@ -281,10 +281,10 @@ export class Exchange {
       if (envelope === undefined) return;
       pool.budget -= 1;
       if (expiresAt(envelope) < now) {
-        this.#take(pool, envelope.priority);
+        this.#dequeue(pool, envelope.priority);
         this.#expire(pool, envelope, now);
       } else if (this.#offer(pool, envelope)) {
-        this.#take(pool, envelope.priority);
+        this.#dequeue(pool, envelope.priority);
       } else {
         return; // no member accepts this lane, so none accepts a less urgent one
       }
@@ -315,7 +315,7 @@ export class Exchange {
   }
 
   /** Queues one member's copy of a group or topic message. A slow member is degraded so that it cannot block the others. */
-  #copy(queue: Queue, envelope: Envelope): void {
+  #enqueueCopy(queue: Queue, envelope: Envelope): void {
     if (this.#push(queue, envelope)) {
       if (queue.lanes.size >= this.#queueMax * WARNED_AT) this.#degrade(queue);
       return;
@@ -329,12 +329,12 @@ export class Exchange {
     if (!queue.lanes.push(envelope, envelope.priority)) return false;
     this.#waiting += 1;
     const expiry = expiresAt(envelope);
-    if (expiry < this.#earliest) this.#earliest = expiry;
+    if (expiry < this.#earliestExpiry) this.#earliestExpiry = expiry;
     if (!queue.listed) this.#markReady(queue);
     return true;
   }
 
-  #take(queue: Queue, lane: Priority): void {
+  #dequeue(queue: Queue, lane: Priority): void {
     queue.lanes.shiftFrom(lane);
     this.#waiting -= 1;
     if (queue.grade === 'demoted' && lane > 0) queue.pulls -= 1;
@@ -365,7 +365,7 @@ export class Exchange {
     if (queue.grade === grade || queue.grade === 'demoted') return;
     queue.grade = grade;
     queue.pulls = 0;
-    this.#notice(
+    this.#notifyConsumer(
       queue,
       grade,
       grade === 'warned'
@@ -377,18 +377,18 @@ export class Exchange {
   #recover(queue: Queue): void {
     if (queue.grade === 'well' || queue.lanes.size > this.#queueMax * RECOVERED_AT) return;
     queue.grade = 'well';
-    this.#notice(queue, 'recovered', 'it has caught up and receives all messages again');
+    this.#notifyConsumer(queue, 'recovered', 'it has caught up and receives all messages again');
   }
 
   #evictFromGroups(queue: Queue): void {
-    const left = [...queue.memberOf].filter(({ kind }) => kind === 'fan');
-    if (left.length === 0) return; // It has already left its groups, and this copy was still in transit.
-    for (const target of left) this.leave(queue.address, target.address);
-    const names = left.map(({ address }) => address).join(', ');
-    this.#notice(queue, 'cut', `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`);
+    const groups = [...queue.memberOf].filter(({ kind }) => kind === 'fan');
+    if (groups.length === 0) return; // It has already left its groups, and this copy was still in transit.
+    for (const target of groups) this.leave(queue.address, target.address);
+    const names = groups.map(({ address }) => address).join(', ');
+    this.#notifyConsumer(queue, 'cut', `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`);
   }
 
-  #notice(queue: Queue, state: ConsumerNotice['state'], what: string): void {
+  #notifyConsumer(queue: Queue, state: ConsumerNotice['state'], what: string): void {
     const waiting = queue.lanes.size;
     const detail = `${queue.address} has ${waiting} of ${this.#queueMax} messages waiting: ${what}`;
     this.#options.onConsumer?.({ address: queue.address, state, waiting, detail });

@@ -86,21 +86,21 @@ export class FrameAuthenticator {
   }
 
   /** Verifies a frame's tag and header. Returns null if the frame may be read. Never throws. */
-  unseal(claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
-    const sender = `host:${this.#realm}/${claims.from}`;
-    if (claims.to !== null && claims.to !== this.#host) {
-      return { reason: 'not-for-me', detail: `a frame from ${sender} is for host ${claims.to}, not for ${this.#host}` };
+  unseal(header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+    const sender = `host:${this.#realm}/${header.from}`;
+    if (header.to !== null && header.to !== this.#host) {
+      return { reason: 'not-for-me', detail: `a frame from ${sender} is for host ${header.to}, not for ${this.#host}` };
     }
-    switch (claims.authentication) {
+    switch (header.authentication) {
       case 'stub':
         return {
           reason: 'bad-signature',
           detail: `a frame from ${sender} is not authenticated, which is only allowed in simulations`,
         };
       case 'signature':
-        return this.#verifySigned(sender, claims, bytes, tag, now);
+        return this.#verifySigned(sender, header, bytes, tag, now);
       case 'session':
-        return this.#verifyInSession(sender, claims, bytes, tag, now);
+        return this.#verifyInSession(sender, header, bytes, tag, now);
     }
   }
 
@@ -118,9 +118,9 @@ export class FrameAuthenticator {
     session.wipe();
   }
 
-  #verifySigned(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
-    const { key, sequence, to, incarnation } = claims;
-    const signedAt = claims.signedAt * 1000;
+  #verifySigned(sender: string, header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+    const { key, sequence, to, incarnation } = header;
+    const signedAt = header.signedAt * 1000;
     // The sender's clock may be ahead by up to `SKEW`, so such a frame could predate this host's start.
     if (signedAt <= this.#since + SKEW) {
       const detail = `a frame from ${sender} was signed before or just after this host started: send its messages again`;
@@ -135,10 +135,10 @@ export class FrameAuthenticator {
     const streamKey = `${sender} ${to ?? '*'}`;
     const windows = this.#windows.get(streamKey) ?? new Map<number, ReplayWindow>();
     const window = windows.get(incarnation) ?? new ReplayWindow();
-    const replayProblem = this.#isFresh(windows, incarnation) ? window.refuses(sequence) : TOO_OLD;
+    const replayProblem = this.#acceptsIncarnation(windows, incarnation) ? window.refuses(sequence) : TOO_OLD;
     if (replayProblem !== null) return { reason: replayProblem.reason, detail: `${sender}: ${replayProblem.detail}` };
-    const bad = this.#ring.verify(key, 'frame', bytes, tag, now);
-    if (bad !== null) return bad;
+    const signatureProblem = this.#ring.verify(key, 'frame', bytes, tag, now);
+    if (signatureProblem !== null) return signatureProblem;
     if (!this.#windows.has(streamKey) && this.#windows.size >= 2 * PEERS_MAX) {
       return { reason: 'overloaded', detail: `cannot accept frames from ${sender}: the limit is ${PEERS_MAX} hosts` };
     }
@@ -153,21 +153,21 @@ export class FrameAuthenticator {
    * Whether frames of this incarnation of the sender may still be accepted. It is false for an old incarnation whose replay
    * window was evicted, because a new, empty window would accept replays of its frames.
    */
-  #isFresh(windows: ReadonlyMap<number, ReplayWindow>, incarnation: number): boolean {
+  #acceptsIncarnation(windows: ReadonlyMap<number, ReplayWindow>, incarnation: number): boolean {
     if (windows.has(incarnation) || windows.size < INCARNATIONS_PER_PEER) return true;
     return incarnation > Math.min(...windows.keys());
   }
 
-  #verifyInSession(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
-    const session = this.#sessions.get(hex(claims.key));
+  #verifyInSession(sender: string, header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+    const session = this.#sessions.get(hex(header.key));
     if (session === undefined) {
       return { reason: 'unavailable', detail: `a frame from ${sender} uses an unknown session: repeat the handshake` };
     }
-    if (session.peer !== sender || claims.to === null) {
+    if (session.peer !== sender || header.to === null) {
       return { reason: 'bad-signature', detail: `a frame from ${sender} uses the session with ${session.peer}` };
     }
     // Check the peer's key again, so that a revocation since the handshake takes effect at once.
-    return this.#ring.accepts(session.peerKeyId, now) ?? session.receive(claims.sequence, bytes, tag, now);
+    return this.#ring.accepts(session.peerKeyId, now) ?? session.receive(header.sequence, bytes, tag, now);
   }
 }
 

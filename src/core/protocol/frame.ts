@@ -66,12 +66,12 @@ export type Unseal = (header: FrameHeader, bytes: Uint8Array, tag: Uint8Array) =
 /** Collects the messages for one peer into a frame. The builder is reused for successive frames. */
 export class FrameBuilder {
   readonly #table: WireTable;
-  readonly #to: Writer = new Writer(FRAME_BYTES_MAX - TAG_BYTES_MAX);
+  readonly #writer: Writer = new Writer(FRAME_BYTES_MAX - TAG_BYTES_MAX);
   #count = 0;
 
   constructor(table: WireTable) {
     this.#table = table;
-    this.#to.at = FRAME_HEADER_BYTES;
+    this.#writer.at = FRAME_HEADER_BYTES;
   }
 
   get count(): number {
@@ -80,7 +80,7 @@ export class FrameBuilder {
 
   /** The size so far, without the tag. */
   get bytes(): number {
-    return this.#to.at;
+    return this.#writer.at;
   }
 
   /** True if the frame has enough messages to be sent without further waiting. */
@@ -94,9 +94,9 @@ export class FrameBuilder {
    */
   add(envelope: Envelope): 'added' | 'full' | Refusal {
     if (this.#count >= FRAME_MESSAGES_MAX) return 'full';
-    this.#to.overflow = false;
-    const refusal = writeEnvelope(this.#to, envelope, this.#table);
-    if (refusal !== null) return this.#to.overflow && this.#count > 0 ? 'full' : refusal;
+    this.#writer.overflow = false;
+    const refusal = writeEnvelope(this.#writer, envelope, this.#table);
+    if (refusal !== null) return this.#writer.overflow && this.#count > 0 ? 'full' : refusal;
     this.#count += 1;
     return 'added';
   }
@@ -104,11 +104,11 @@ export class FrameBuilder {
   /** Returns the authenticated frame in a new array, and empties the builder. */
   seal(header: FrameHeader, seal: Seal): Uint8Array {
     assert(this.#count > 0, 'a frame holds at least one message');
-    const end = this.#to.at;
+    const end = this.#writer.at;
     const length = end + TAG_BYTES[header.authentication];
-    writeHeader(this.#to.bytes, header, this.#count, length, this.#table);
+    writeHeader(this.#writer.bytes, header, this.#count, length, this.#table);
     const frame = new Uint8Array(length);
-    frame.set(this.#to.bytes.subarray(0, end));
+    frame.set(this.#writer.bytes.subarray(0, end));
     const tag = seal(frame.subarray(0, end));
     assert(tag.length === length - end, `a ${header.authentication} tag has ${length - end} bytes, not ${tag.length}`);
     frame.set(tag, end);
@@ -117,7 +117,7 @@ export class FrameBuilder {
   }
 
   clear(): void {
-    this.#to.reset(FRAME_HEADER_BYTES);
+    this.#writer.reset(FRAME_HEADER_BYTES);
     this.#count = 0;
   }
 }

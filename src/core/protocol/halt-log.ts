@@ -37,7 +37,7 @@ import { verifyInContext } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 
 /** Scopes whose names are local to one state directory. Their halts do not apply on a following machine. */
-const LOCAL = /^(?:run|host|room|mesh|sector|cluster)(?:\/|$)/;
+const LOCAL_SCOPE = /^(?:run|host|room|mesh|sector|cluster)(?:\/|$)/;
 const ORDERS_MAX = 100_000; // enough to halt and resume 30,000 agents one by one
 
 export interface HaltInForce {
@@ -77,7 +77,7 @@ export class HaltLog {
   /** The resumed halts by epoch, with the percentage that may run and the epoch of the resume (`by`). */
   readonly #resumed = new Map<number, { readonly scope: string; readonly share: number; readonly by: number }>();
   /** Pending confirmations, by action and then by public key, so that an operator with several roles counts once. */
-  readonly #confirming = new Map<string, Map<string, Confirmation>>();
+  readonly #pendingConfirmations = new Map<string, Map<string, Confirmation>>();
   #authority: HaltAuthority;
   #epoch = 0;
   #followed: Followed | null = null;
@@ -194,9 +194,9 @@ export class HaltLog {
    */
   stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
-    for (const [names, { scope, share, by }] of this.#resumed) {
-      if (scopes.includes(scope) && by > last.by && HALT_MODES[this.#halts.get(names)!.level!].liftedBy !== 'thaw')
-        last = { share, names, by };
+    for (const [haltEpoch, { scope, share, by }] of this.#resumed) {
+      if (scopes.includes(scope) && by > last.by && HALT_MODES[this.#halts.get(haltEpoch)!.level!].liftedBy !== 'thaw')
+        last = { share, names: haltEpoch, by };
     }
     return { share: last.share, names: last.share === 100 ? null : last.names };
   }
@@ -221,16 +221,18 @@ export class HaltLog {
 
   /** The unexpired confirmations for resuming this halt. */
   confirmed(halt: number, now: Millis): ResumeConfirmations {
-    return this.#confirmed(`resume ${halt}`, now);
+    return this.#unexpiredConfirmations(`resume ${halt}`, now);
   }
 
   /** The unexpired confirmations for replacing the operators with `authority`. */
   confirmedOperators(authority: HaltAuthority, now: Millis): ResumeConfirmations {
-    return this.#confirmed(canonicalJson(authority), now);
+    return this.#unexpiredConfirmations(canonicalJson(authority), now);
   }
 
-  #confirmed(action: string, now: Millis): ResumeConfirmations {
-    const fresh = [...(this.#confirming.get(action)?.values() ?? [])].filter(({ at }) => Math.abs(now - at) <= RESUME_LIFE);
+  #unexpiredConfirmations(action: string, now: Millis): ResumeConfirmations {
+    const fresh = [...(this.#pendingConfirmations.get(action)?.values() ?? [])].filter(
+      ({ at }) => Math.abs(now - at) <= RESUME_LIFE,
+    );
     const until = fresh.length === 0 ? null : Math.min(...fresh.map(({ at }) => at)) + RESUME_LIFE;
     return { roles: [...new Set(fresh.map(({ role }) => role))], needs: this.#authority.resumeNeeds, until };
   }
@@ -248,9 +250,9 @@ export class HaltLog {
     } else if (kind === 'stage') {
       this.#resumed.set(names!, { scope, share, by: this.#resumed.get(names!)!.by });
     } else if (kind === 'resume') {
-      const enough =
+      const isConfirmed =
         order.relayed !== undefined || this.#confirm(`resume ${names}`, signatures, at) || this.#isOwnThaw(order, signatures);
-      if (enough) this.#resumed.set(names!, { scope, share, by: epoch });
+      if (isConfirmed) this.#resumed.set(names!, { scope, share, by: epoch });
     } else if (kind === 'follow') {
       // Any signer may start following a log. Stopping or switching needs as many confirmations as a resume.
       const { authority } = order;
@@ -258,7 +260,7 @@ export class HaltLog {
         this.#followed = authority === undefined ? null : { log: new HaltLog(authority, this.#crypto), here: new Map() };
     } else if (kind === 'operators' && this.#confirm(canonicalJson(order.authority!), signatures, at)) {
       this.#authority = order.authority!;
-      this.#confirming.clear(); // pending confirmations must be repeated by the new operators
+      this.#pendingConfirmations.clear(); // pending confirmations must be repeated by the new operators
     }
   }
 
@@ -272,7 +274,7 @@ export class HaltLog {
     const { epoch, from, relayed } = order;
     const by = `${remote.by} on ${remote.from ?? 'another machine'}`.slice(0, 1024);
     const translated = { ...remote, epoch, by, relayed: relayed!, ...(from === undefined ? {} : { from }) };
-    if (remote.kind === 'halt' && (this.cluster !== null || !LOCAL.test(remote.scope))) {
+    if (remote.kind === 'halt' && (this.cluster !== null || !LOCAL_SCOPE.test(remote.scope))) {
       here.set(remote.epoch, epoch);
       return translated;
     }
@@ -291,10 +293,10 @@ export class HaltLog {
    * `HALTS_ONLY` does not count.
    */
   #confirm(action: string, signatures: readonly HaltSignature[], at: Millis): boolean {
-    const confirmations = this.#confirming.get(action) ?? new Map<string, Confirmation>();
-    this.#confirming.set(action, confirmations);
+    const confirmations = this.#pendingConfirmations.get(action) ?? new Map<string, Confirmation>();
+    this.#pendingConfirmations.set(action, confirmations);
     for (const { role, publicKey } of signatures) if (role !== HALTS_ONLY) confirmations.set(publicKey, { role, at });
-    return this.#confirmed(action, at).roles.length >= this.#authority.resumeNeeds;
+    return this.#unexpiredConfirmations(action, at).roles.length >= this.#authority.resumeNeeds;
   }
 
   /**
@@ -325,17 +327,17 @@ export class HaltLog {
   }
 
   /** Checks that a resume or stage order is a valid next step for the halt that it refers to. Returns null if it is. */
-  #checkAgainstHalt(order: HaltOrder, names: number, signatures: readonly HaltSignature[]): Refusal | null {
+  #checkAgainstHalt(order: HaltOrder, haltEpoch: number, signatures: readonly HaltSignature[]): Refusal | null {
     const { kind, scope, share } = order;
-    const halt = this.#halts.get(names);
-    const id = haltId(names);
+    const halt = this.#halts.get(haltEpoch);
+    const id = haltId(haltEpoch);
     if (halt === undefined) return refuse('not-found', `${id} does not exist: list the halts with skein halt --list`);
     if (halt.scope !== scope) return refuse('denied', `${id} applies to ${halt.scope}, so a ${kind} of ${scope} does not end it`);
     const { liftedBy } = HALT_MODES[halt.level!];
     if (liftedBy === null) return refuse('denied', `${id} killed ${scope}, which cannot be undone`);
-    const resumed = this.#resumed.get(names);
+    const resumed = this.#resumed.get(haltEpoch);
     if (kind === 'resume') {
-      if (this.#isRelayedHalt(names)) return refuse('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
+      if (this.#isRelayedHalt(haltEpoch)) return refuse('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
       if (resumed !== undefined) return refuse('duplicate', `${id} was already resumed: ${resumed.share} % of ${scope} may run`);
       if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#isOwnThaw(order, signatures))
         return refuse('denied', `this key may only halt, so it cannot resume ${id}`);

@@ -128,8 +128,8 @@ export function orderProblem({
   // Without this check, a resume could carry a `relayed` field, pose as a relayed order and skip its confirmations.
   if (relayed !== undefined && kind !== 'relay') return 'only a relay order may contain another order';
   if (kind === 'operators' || kind === 'follow' || kind === 'relay') {
-    const plain = scope === 'global' && level === null && names === null && share === 0;
-    if (!plain || (kind === 'operators' && authority === undefined))
+    const hasNoHaltFields = scope === 'global' && level === null && names === null && share === 0;
+    if (!hasNoHaltFields || (kind === 'operators' && authority === undefined))
       return 'an order that changes operators or relays another order must have the global scope and no halt fields';
     if (kind === 'relay') return typeof relayed?.order === 'object' ? null : 'the relay order contains no order';
     return authority === undefined ? null : authorityProblem(authority);
@@ -155,17 +155,18 @@ export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): strin
 
 /** The most operators who can sign together in distinct roles, computed as a maximum bipartite matching. */
 function maxDistinctRoles(signers: HaltAuthority['signers']): number {
-  const holder = new Map<string, string>();
-  const assignRole = (person: string, tried: Set<string>): boolean =>
+  const keyByRole = new Map<string, string>();
+  const assignRole = (operatorKey: string, tried: Set<string>): boolean =>
     signers.some(({ role, publicKey }) => {
-      if (publicKey !== person || tried.has(role)) return false;
+      if (publicKey !== operatorKey || tried.has(role)) return false;
       tried.add(role);
-      const other = holder.get(role);
+      const other = keyByRole.get(role);
       if (other !== undefined && !assignRole(other, tried)) return false;
-      holder.set(role, person);
+      keyByRole.set(role, operatorKey);
       return true;
     });
-  return [...new Set(signers.map(({ publicKey }) => publicKey))].filter((person) => assignRole(person, new Set())).length;
+  return [...new Set(signers.map(({ publicKey }) => publicKey))].filter((operatorKey) => assignRole(operatorKey, new Set()))
+    .length;
 }
 
 /** Adds the ancestors of each scope. For example, `agent/a/b` is a sub-agent of `agent/a`, so a halt of `agent/a` covers it. */

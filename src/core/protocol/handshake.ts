@@ -88,7 +88,7 @@ export class Handshake {
   readonly #self: HandshakeSelf;
   readonly #versions: { readonly min: number; readonly max: number };
   readonly #ephemeral: KeyPair;
-  readonly #began: Millis;
+  readonly #startedAt: Millis;
   #phase: Phase = { at: 'hello' };
 
   private constructor(self: HandshakeSelf, seed: Uint8Array, now: Millis) {
@@ -96,7 +96,7 @@ export class Handshake {
     this.#self = self;
     this.#versions = self.versions ?? PROTOCOL_VERSIONS;
     this.#ephemeral = self.crypto.agreementKeyPair(seed);
-    this.#began = now;
+    this.#startedAt = now;
   }
 
   /** Starts a handshake with the host named `peer`. `seed` must be 32 random bytes that are used for nothing else. */
@@ -131,8 +131,8 @@ export class Handshake {
    */
   receive(bytes: Uint8Array, now: Millis): HandshakeStep {
     const phase = this.#phase;
-    if (phase.at !== 'done' && now >= this.#began + HANDSHAKE_LIFE) {
-      return refuse('expired', `the handshake timed out after ${now - this.#began} ms: reconnect`);
+    if (phase.at !== 'done' && now >= this.#startedAt + HANDSHAKE_LIFE) {
+      return refuse('expired', `the handshake timed out after ${now - this.#startedAt} ms: reconnect`);
     }
     switch (phase.at) {
       case 'hello':
@@ -151,15 +151,15 @@ export class Handshake {
     const { crypto: primitives, key, name, contracts } = this.#self;
     if (hello.length !== HELLO_BYTES || hello[0] !== 1 || hello[3] !== 0) return refuse('invalid', 'malformed handshake hello');
     const peerKeyId = hello.slice(12, 12 + KEY_ID_BYTES);
-    const known = this.#identifyPeer(peerKeyId, hello, 44, now);
-    if ('refusal' in known) return known;
+    const identified = this.#identifyPeer(peerKeyId, hello, 44, now);
+    if ('refusal' in identified) return identified;
     if (!equalBytes(hello.subarray(28, 44), hashHostName(name, primitives))) {
-      return refuse('not-for-me', `${known.peer} tried to connect to a host other than ${name}`);
+      return refuse('not-for-me', `${identified.peer} tried to connect to a host other than ${name}`);
     }
     const version = this.#commonVersion(hello[1]!, hello[2]!);
-    if (version === null) return this.#noVersion(known.peer, hello[1]!, hello[2]!);
+    if (version === null) return this.#refuseVersion(identified.peer, hello[1]!, hello[2]!);
     const shared = primitives.agree(this.#ephemeral.secretKey, hello.subarray(44, 76));
-    if (shared === null) return refuse('bad-signature', `${known.peer} sent an ephemeral key of low order`);
+    if (shared === null) return refuse('bad-signature', `${identified.peer} sent an ephemeral key of low order`);
     const signed = new Uint8Array(REPLY_SIGNED_BYTES);
     signed.set([2, version, this.#versions.min, this.#versions.max]);
     new DataView(signed.buffer).setBigUint64(4, BigInt(now));
@@ -170,7 +170,7 @@ export class Handshake {
     const reply = concat(signed, key.sign('handshake-reply', concat(hello, signed)));
     const secrets = this.#deriveSecrets(shared, hello, reply);
     const peerContracts = hello.slice(76, 108);
-    const agreed = { hello: hello.slice(), reply, peer: known.peer, peerKeyId, peerContracts, version, secrets };
+    const agreed = { hello: hello.slice(), reply, peer: identified.peer, peerKeyId, peerContracts, version, secrets };
     this.#phase = { at: 'finish', agreed };
     return { ok: true, send: reply, session: null };
   }
@@ -180,17 +180,18 @@ export class Handshake {
     const { crypto: primitives, ring, key } = this.#self;
     if (reply.length !== REPLY_BYTES || reply[0] !== 2) return refuse('invalid', `malformed handshake reply from ${peer}`);
     const peerKeyId = reply.slice(12, 12 + KEY_ID_BYTES);
-    const known = this.#identifyPeer(peerKeyId, reply, 60, now);
-    if ('refusal' in known) return known;
-    if (known.peer !== peer) return refuse('bad-signature', `expected a reply from ${peer}, but ${known.peer} answered`);
+    const identified = this.#identifyPeer(peerKeyId, reply, 60, now);
+    if ('refusal' in identified) return identified;
+    if (identified.peer !== peer)
+      return refuse('bad-signature', `expected a reply from ${peer}, but ${identified.peer} answered`);
     if (!equalBytes(reply.subarray(28, 60), primitives.hash(hello))) {
       return refuse('bad-signature', `${peer} replied to a different hello`);
     }
     const covered = concat(hello, reply.subarray(0, REPLY_SIGNED_BYTES));
-    const bad = ring.verify(peerKeyId, 'handshake-reply', covered, reply.subarray(REPLY_SIGNED_BYTES), now);
-    if (bad !== null) return { ok: false, refusal: bad };
+    const signatureProblem = ring.verify(peerKeyId, 'handshake-reply', covered, reply.subarray(REPLY_SIGNED_BYTES), now);
+    if (signatureProblem !== null) return { ok: false, refusal: signatureProblem };
     const version = this.#commonVersion(reply[2]!, reply[3]!);
-    if (version === null) return this.#noVersion(peer, reply[2]!, reply[3]!);
+    if (version === null) return this.#refuseVersion(peer, reply[2]!, reply[3]!);
     if (reply[1] !== version)
       return refuse('bad-signature', `${peer} chose protocol version ${reply[1]}, although both hosts support ${version}`);
     const shared = primitives.agree(this.#ephemeral.secretKey, reply.subarray(60, 92));
@@ -214,8 +215,14 @@ export class Handshake {
     }
     if (!equalBytes(finish.subarray(4, 36), primitives.hash(reply)))
       return refuse('bad-signature', `${peer} finished a different handshake`);
-    const bad = ring.verify(peerKeyId, 'handshake-finish', concat(hello, reply), finish.subarray(36, FINISH_TAGGED_BYTES), now);
-    if (bad !== null) return { ok: false, refusal: bad };
+    const signatureProblem = ring.verify(
+      peerKeyId,
+      'handshake-finish',
+      concat(hello, reply),
+      finish.subarray(36, FINISH_TAGGED_BYTES),
+      now,
+    );
+    if (signatureProblem !== null) return { ok: false, refusal: signatureProblem };
     const covered = primitives.hash(concat(hello, reply, finish.subarray(0, FINISH_TAGGED_BYTES)));
     if (!equalBytes(finish.subarray(FINISH_TAGGED_BYTES), primitives.mac(secrets.subarray(64, 96), covered))) {
       return refuse('bad-signature', `${peer} did not prove that it has the session secret`);
@@ -259,7 +266,7 @@ export class Handshake {
     return version >= Math.max(this.#versions.min, min) ? version : null;
   }
 
-  #noVersion(peer: string, min: number, max: number): HandshakeStep {
+  #refuseVersion(peer: string, min: number, max: number): HandshakeStep {
     const own = `${this.#versions.min} to ${this.#versions.max}`;
     return refuse(
       'invalid',

@@ -18,8 +18,8 @@ import type { Refusal } from './refusal.ts';
 
 export type Rotation = { readonly ok: true; readonly record: Uint8Array } | { readonly ok: false; readonly refusal: Refusal };
 
-const ENDED: ReadonlySet<KeyState | null> = new Set(['verify-only', 'revoked']);
-const BEGUN: ReadonlySet<KeyState | null> = new Set(['active', 'verify-only', 'revoked']);
+const RETIRED_STATES: ReadonlySet<KeyState | null> = new Set(['verify-only', 'revoked']);
+const ACTIVATED_STATES: ReadonlySet<KeyState | null> = new Set(['active', 'verify-only', 'revoked']);
 
 export class HostKeys {
   readonly host: string;
@@ -79,7 +79,10 @@ export class HostKeys {
     let generation = this.#generations.get(member) ?? 0;
     // Advance past a key that may no longer sign, even if the log has no successor for it yet. Also advance past a key whose
     // successor has become active.
-    while (ENDED.has(this.#keyState(member, generation, now)) || BEGUN.has(this.#keyState(member, generation + 1, now))) {
+    while (
+      RETIRED_STATES.has(this.#keyState(member, generation, now)) ||
+      ACTIVATED_STATES.has(this.#keyState(member, generation + 1, now))
+    ) {
       generation += 1;
     }
     this.#generations.set(member, generation);

@@ -80,7 +80,7 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
     // A property may be called `__proto__`; assignment would lose it.
     Object.defineProperty(out, key, { value, enumerable: true, configurable: true, writable: true });
   };
-  const record = (value: SchemaObject, keyword: string): SchemaObject => {
+  const mapValues = (value: SchemaObject, keyword: string): SchemaObject => {
     const entries = Object.entries(value).map(([name, part]) => [name, isSchema(part) ? map(part, keyword) : part]);
     return Object.fromEntries(entries) as SchemaObject;
   };
@@ -97,14 +97,14 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
       const lists = Object.entries(value).filter(([, each]) => Array.isArray(each));
       const schemas = Object.entries(value).filter(([, each]) => !Array.isArray(each));
       if (lists.length > 0) set('dependentRequired', Object.fromEntries(lists));
-      if (schemas.length > 0) set('dependentSchemas', record(Object.fromEntries(schemas), 'dependentSchemas'));
+      if (schemas.length > 0) set('dependentSchemas', mapValues(Object.fromEntries(schemas), 'dependentSchemas'));
     } else if (SCHEMA_KEYWORDS.includes(keyword) && isSchema(value)) set(keyword, map(value, keyword));
     else if (SCHEMA_LIST_KEYWORDS.includes(keyword) && Array.isArray(value))
       set(
         keyword,
         value.map((part) => (isSchema(part) ? map(part, keyword) : part)),
       );
-    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) set(keyword, record(value, keyword));
+    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) set(keyword, mapValues(value, keyword));
     else set(keyword, value);
   }
   return out;
@@ -112,7 +112,7 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
 
 /** Copies a TypeBox schema or a parsed schema file, with all reference targets collected in `defs`. The input is not modified. */
 export function bundle(schema: unknown): Bundle {
-  if (tooDeep(schema, 0)) return { root: true, defs: {}, trouble: [], malformed: `it is nested deeper than ${DEPTH_MAX}` };
+  if (isTooDeep(schema, 0)) return { root: true, defs: {}, trouble: [], malformed: `it is nested deeper than ${DEPTH_MAX}` };
   const source = JSON.parse(JSON.stringify(schema ?? true)) as JsonSchema;
   const trouble = new Set<string>();
   const keys = new Map<JsonSchema | string, string>();
@@ -150,7 +150,7 @@ export function bundle(schema: unknown): Bundle {
     if (!ref.startsWith('#/')) return names.get(ref);
     let at: unknown = source;
     for (const token of ref.slice(2).split('/')) {
-      const key = decode(token);
+      const key = decodePointerToken(token);
       if (key === null || at === null || typeof at !== 'object' || !Object.hasOwn(at, key)) return undefined;
       at = (at as Record<string, unknown>)[key];
     }
@@ -163,14 +163,14 @@ export function bundle(schema: unknown): Bundle {
 }
 
 /** Keywords that apply further schemas to the same value, instead of to its items or properties. */
-const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'if', 'dependentSchemas', '$ref', '$dynamicRef', '$recursiveRef'];
+const SAME_VALUE_KEYWORDS = ['allOf', 'anyOf', 'oneOf', 'if', 'dependentSchemas', '$ref', '$dynamicRef', '$recursiveRef'];
 
 /**
  * Rewrites `unevaluated*` as `additionalProperties` or `items` if no combinator or reference applies to the same value. The
  * meaning is the same, and the checker supports those keywords.
  */
 function simplifyUnevaluated(schema: SchemaObject): SchemaObject {
-  if (IN_PLACE.some((keyword) => schema[keyword] !== undefined)) return schema;
+  if (SAME_VALUE_KEYWORDS.some((keyword) => schema[keyword] !== undefined)) return schema;
   const { unevaluatedProperties, unevaluatedItems, ...rest } = schema;
   const out: Record<string, unknown> = rest;
   if (unevaluatedProperties !== undefined) out['additionalProperties'] ??= unevaluatedProperties;
@@ -184,20 +184,20 @@ function simplifyUnevaluated(schema: SchemaObject): SchemaObject {
 export function findMalformedKeyword(part: SchemaObject): string | null {
   for (const [keyword, value] of Object.entries(part)) {
     const [list, record] = [Array.isArray(value), isSchemaObject(value)];
-    let fits = true;
+    let isValid = true;
     if (SCHEMA_KEYWORDS.includes(keyword))
-      fits = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
-    else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) fits = list && (value as unknown[]).every(isSchema);
+      isValid = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
+    else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) isValid = list && (value as unknown[]).every(isSchema);
     else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword))
-      fits = record && Object.values(value as object).every(isSchema);
-    else if (keyword === 'required') fits = list && (value as unknown[]).every((name) => typeof name === 'string');
-    else if (keyword === 'enum') fits = list;
-    else if (COUNT_KEYWORDS.includes(keyword)) fits = typeof value === 'number' && value >= 0;
-    else if (NUMBER_KEYWORDS.includes(keyword)) fits = typeof value === 'number';
-    else if (keyword === 'multipleOf') fits = typeof value === 'number' && value > 0;
-    else if (STRING_KEYWORDS.includes(keyword)) fits = typeof value === 'string';
-    else if (keyword === 'type') fits = [value].flat().every((name) => TYPES.includes(name as string));
-    if (!fits) return `${keyword}: ${JSON.stringify(value)?.slice(0, 60)} is not a valid value for this keyword`;
+      isValid = record && Object.values(value as object).every(isSchema);
+    else if (keyword === 'required') isValid = list && (value as unknown[]).every((name) => typeof name === 'string');
+    else if (keyword === 'enum') isValid = list;
+    else if (COUNT_KEYWORDS.includes(keyword)) isValid = typeof value === 'number' && value >= 0;
+    else if (NUMBER_KEYWORDS.includes(keyword)) isValid = typeof value === 'number';
+    else if (keyword === 'multipleOf') isValid = typeof value === 'number' && value > 0;
+    else if (STRING_KEYWORDS.includes(keyword)) isValid = typeof value === 'string';
+    else if (keyword === 'type') isValid = [value].flat().every((name) => TYPES.includes(name as string));
+    if (!isValid) return `${keyword}: ${JSON.stringify(value)?.slice(0, 60)} is not a valid value for this keyword`;
   }
   return null;
 }
@@ -219,28 +219,29 @@ const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'objec
 /** Whether references form a cycle without descending into the value, which would make a validator loop forever. */
 function hasReferenceCycle(root: JsonSchema, defs: Bundle['defs']): boolean {
   const done = new Set<JsonSchema>();
-  const open = new Set<JsonSchema>();
+  const inProgress = new Set<JsonSchema>();
   const visit = (part: JsonSchema): boolean => {
     if (typeof part === 'boolean' || done.has(part)) return false;
-    if (open.has(part)) return true;
-    open.add(part);
-    const inPlace: JsonSchema[] = [];
-    for (const keyword of ['allOf', 'anyOf', 'oneOf']) inPlace.push(...((part[keyword] as JsonSchema[] | undefined) ?? []));
-    for (const keyword of ['not', 'if', 'then', 'else']) if (isSchema(part[keyword])) inPlace.push(part[keyword]);
-    if (isSchemaObject(part.dependentSchemas)) inPlace.push(...(Object.values(part.dependentSchemas) as JsonSchema[]));
+    if (inProgress.has(part)) return true;
+    inProgress.add(part);
+    const sameValueSchemas: JsonSchema[] = [];
+    for (const keyword of ['allOf', 'anyOf', 'oneOf'])
+      sameValueSchemas.push(...((part[keyword] as JsonSchema[] | undefined) ?? []));
+    for (const keyword of ['not', 'if', 'then', 'else']) if (isSchema(part[keyword])) sameValueSchemas.push(part[keyword]);
+    if (isSchemaObject(part.dependentSchemas)) sameValueSchemas.push(...(Object.values(part.dependentSchemas) as JsonSchema[]));
     const target = typeof part.$ref === 'string' ? defs[part.$ref.slice('#/$defs/'.length)] : undefined;
-    if (target !== undefined) inPlace.push(target);
-    const found = inPlace.some(visit);
-    open.delete(part);
+    if (target !== undefined) sameValueSchemas.push(target);
+    const found = sameValueSchemas.some(visit);
+    inProgress.delete(part);
     done.add(part);
     return found;
   };
   return [root, ...Object.values(defs)].some(visit);
 }
 
-function tooDeep(value: unknown, depth: number): boolean {
+function isTooDeep(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null) return false;
-  return depth >= DEPTH_MAX || Object.values(value).some((each) => tooDeep(each, depth + 1));
+  return depth >= DEPTH_MAX || Object.values(value).some((each) => isTooDeep(each, depth + 1));
 }
 
 /** Turns a part of a bundle into a self-contained schema. */
@@ -253,7 +254,7 @@ function without(schema: SchemaObject, keywords: readonly string[]): SchemaObjec
   return Object.fromEntries(Object.entries(schema).filter(([key]) => !keywords.includes(key)));
 }
 
-function decode(token: string): string | null {
+function decodePointerToken(token: string): string | null {
   try {
     return decodeURIComponent(token).replaceAll('~1', '/').replaceAll('~0', '~');
   } catch {
@@ -264,12 +265,12 @@ function decode(token: string): string | null {
 /** Collects the subschemas that a reference can name by `$anchor` or `$id`. */
 function namedParts(source: JsonSchema, trouble: Set<string>): Map<string, JsonSchema> {
   const names = new Map<string, JsonSchema>();
-  const visit = (part: JsonSchema, top: boolean): void => {
+  const visit = (part: JsonSchema, isRoot: boolean): void => {
     if (typeof part === 'boolean') return;
     if (typeof part.$anchor === 'string') names.set(`#${part.$anchor}`, part);
     if (typeof part.$id === 'string') {
       names.set(part.$id, part);
-      if (!top && JSON.stringify(part).includes('"$ref":"#'))
+      if (!isRoot && JSON.stringify(part).includes('"$ref":"#'))
         trouble.add(`$id ${part.$id} changes the base of the references inside it`);
     }
     mapSchemas(part, (each) => (visit(each, false), each));

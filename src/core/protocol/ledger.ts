@@ -111,17 +111,17 @@ function writeIncarnationFields(
   bytes.set(realmHash.subarray(0, 16), 80);
 }
 
-function writeEntryFields(bytes: Uint8Array, view: DataView, fact: LedgerEntryFields, bodyLength: number): void {
+function writeEntryFields(bytes: Uint8Array, view: DataView, fields: LedgerEntryFields, bodyLength: number): void {
   assertFieldFits('body length', bodyLength, LEDGER_BODY_BYTES_MAX);
-  assertFieldFits('index', fact.index, Number.MAX_SAFE_INTEGER);
-  assertFieldFits('time', fact.time, Number.MAX_SAFE_INTEGER);
-  assertFieldFits('commit sequence', fact.commit, Number.MAX_SAFE_INTEGER);
-  view.setUint8(1, fact.kind);
+  assertFieldFits('index', fields.index, Number.MAX_SAFE_INTEGER);
+  assertFieldFits('time', fields.time, Number.MAX_SAFE_INTEGER);
+  assertFieldFits('commit sequence', fields.commit, Number.MAX_SAFE_INTEGER);
+  view.setUint8(1, fields.kind);
   view.setUint32(4, bodyLength);
-  setUint64(view, 8, fact.index);
-  setUint64(view, 16, fact.time);
-  setUint64(view, 24, fact.commit);
-  bytes.set(fact.ids, 40);
+  setUint64(view, 8, fields.index);
+  setUint64(view, 16, fields.time);
+  setUint64(view, 24, fields.commit);
+  bytes.set(fields.ids, 40);
 }
 
 /**
@@ -131,12 +131,12 @@ export class LedgerWriter {
   readonly #header = new Uint8Array(LEDGER_HEADER_BYTES);
   readonly #view: DataView = new DataView(this.#header.buffer);
 
-  constructor(opening: LedgerIncarnationFields) {
-    writeIncarnationFields(this.#header, this.#view, opening);
+  constructor(incarnationFields: LedgerIncarnationFields) {
+    writeIncarnationFields(this.#header, this.#view, incarnationFields);
   }
 
-  write(fact: LedgerEntryFields, bodyLength: number): Uint8Array {
-    writeEntryFields(this.#header, this.#view, fact, bodyLength);
+  write(fields: LedgerEntryFields, bodyLength: number): Uint8Array {
+    writeEntryFields(this.#header, this.#view, fields, bodyLength);
     return this.#header;
   }
 }
@@ -248,12 +248,12 @@ export interface LedgerProofData {
  * Returns a function that reads the Merkle node at a level and index. Each node is stored with the last entry of its subtree. The
  * function throws `InvariantError` if that entry lacks the node.
  */
-export function ledgerNodes(place: (index: number) => LedgerProofData): ReadMerkleNode {
+export function ledgerNodes(readProofData: (index: number) => LedgerProofData): ReadMerkleNode {
   return (level, index) => {
     let width = 1;
     for (let i = 0; i < level; i++) width *= 2;
     const last = (index + 1) * width - 1;
-    const { leaf, nodes } = place(last);
+    const { leaf, nodes } = readProofData(last);
     if (level === 0) return leaf;
     const node = nodes.subarray((level - 1) * LEDGER_HASH_BYTES, level * LEDGER_HASH_BYTES);
     assert(node.length === LEDGER_HASH_BYTES, `entry ${last} does not hold its node of level ${level}`);

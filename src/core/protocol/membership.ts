@@ -72,7 +72,7 @@ export function grantAdmission(
 ): Uint8Array | null {
   const id = membershipSigner(request);
   if (id === null || !equalBytes(id, authority.id) || KINDS[request[1]! - 1] !== 'admitted') return null;
-  const end = bodyBytes(request);
+  const end = bodyLength(request);
   const isDecided =
     equalBytes(request.subarray(HEAD_BYTES, end), utf8(decided.member)) &&
     equalBytes(request.subarray(36, 68), decided.publicKey);
@@ -93,7 +93,11 @@ export function succeedKey(
   record: { readonly member: string; readonly from: Millis; readonly until: Millis; readonly key: Signer },
   active: Signer,
 ): Uint8Array {
-  return write({ kind: 'succeeded', about: active.id, publicKey: record.key.publicKey, ...record }, active, record.key);
+  return encodeSignedRecord(
+    { kind: 'succeeded', about: active.id, publicKey: record.key.publicKey, ...record },
+    active,
+    record.key,
+  );
 }
 
 /** Creates a revocation, signed by an authority or by the member's active key. Only an authority may set `from` in the past. */
@@ -101,13 +105,13 @@ export function revokeKey(
   record: { readonly member: string; readonly from: Millis; readonly about: Uint8Array },
   signer: Signer,
 ): Uint8Array {
-  return write({ kind: 'revoked', until: 0, publicKey: NO_KEY, ...record }, signer, null);
+  return encodeSignedRecord({ kind: 'revoked', until: 0, publicKey: NO_KEY, ...record }, signer, null);
 }
 
-function write(record: Membership, signer: Signer, holder: Signer | null): Uint8Array {
+function encodeSignedRecord(record: Membership, signer: Signer, newKey: Signer | null): Uint8Array {
   const body = encodeRecordBody(record, signer.id);
   const signature = signer.sign('membership', body);
-  return holder === null ? concat(body, signature) : concat(body, signature, holder.sign('possession', body));
+  return newKey === null ? concat(body, signature) : concat(body, signature, newKey.sign('possession', body));
 }
 
 function encodeRecordBody({ kind, member, from, until, publicKey, about }: Membership, signerId: Uint8Array): Uint8Array {
@@ -132,14 +136,16 @@ function encodeRecordBody({ kind, member, from, until, publicKey, about }: Membe
  */
 export function membershipSigner(bytes: Uint8Array): Uint8Array | null {
   if (bytes.length < HEAD_BYTES + SIGNATURE_BYTES || bytes[0] !== 1 || bytes[1]! < 1 || bytes[1]! > KINDS.length) return null;
-  return bytes.length === bodyBytes(bytes) + signatureCount(bytes) * SIGNATURE_BYTES ? bytes.subarray(4, 4 + KEY_ID_BYTES) : null;
+  return bytes.length === bodyLength(bytes) + signatureCount(bytes) * SIGNATURE_BYTES
+    ? bytes.subarray(4, 4 + KEY_ID_BYTES)
+    : null;
 }
 
 export type ReadMembership = { readonly record: Membership } | { readonly why: string };
 
 /** Verifies and parses a record that `membershipSigner` has accepted, given that signer's public key. Never throws. */
 export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primitives: Crypto): ReadMembership {
-  const end = bodyBytes(bytes);
+  const end = bodyLength(bytes);
   const body = bytes.subarray(0, end);
   const signature = bytes.subarray(end, end + SIGNATURE_BYTES);
   if (!verifyInContext('membership', body, signature, signerKey, primitives)) return { why: 'the signature is invalid' };
@@ -173,7 +179,7 @@ export function newKeyId(record: Membership, primitives: Crypto): Uint8Array {
   return computeKeyId(record.publicKey, primitives);
 }
 
-function bodyBytes(bytes: Uint8Array): number {
+function bodyLength(bytes: Uint8Array): number {
   return HEAD_BYTES + bytes[3]!;
 }
 

@@ -20,15 +20,15 @@ const ASSERTIONS: readonly string[] = [
   ...'type const enum required multipleOf pattern format uniqueItems dependentRequired dependencies'.split(' '),
   ...'$ref $dynamicRef $recursiveRef'.split(' '),
 ];
-const TEXTS: ReadonlySet<string> = new Set(['title', 'description', 'contentEncoding', 'contentMediaType']);
-const KNOWN: ReadonlySet<string> = new Set([
+const TEXT_KEYWORDS: ReadonlySet<string> = new Set(['title', 'description', 'contentEncoding', 'contentMediaType']);
+const KNOWN_KEYWORDS: ReadonlySet<string> = new Set([
   ...ASSERTIONS,
   ...DEFINITION_KEYWORDS,
-  ...TEXTS,
+  ...TEXT_KEYWORDS,
   ...'default examples deprecated readOnly writeOnly contentSchema'.split(' '),
 ]);
 const DEPTH_MAX = 200;
-const WRAP_FIELDS = 'to describe an object, wrap its fields in Type.Object() or z.object()';
+const WRAP_FIELDS_ADVICE = 'to describe an object, wrap its fields in Type.Object() or z.object()';
 
 /**
  * Describes what is wrong with the schema, or returns null. An unknown keyword is allowed as an annotation if the schema also has
@@ -36,15 +36,17 @@ const WRAP_FIELDS = 'to describe an object, wrap its fields in Type.Object() or 
  */
 export function findSchemaMistake(schema: unknown, path: readonly string[] = []): string | null {
   if (typeof schema === 'boolean') return null;
-  const at = (problem: string): string => (path.length === 0 ? problem : `${jsonPointer(path)}: ${problem}`);
+  const withPath = (problem: string): string => (path.length === 0 ? problem : `${jsonPointer(path)}: ${problem}`);
   if (path.length > DEPTH_MAX) return `it is circular or nested more than ${DEPTH_MAX} levels deep`;
-  if (isStandardSchema(schema)) return at(`a ${schema['~standard'].vendor} schema cannot be part of a JSON Schema`);
+  if (isStandardSchema(schema)) return withPath(`a ${schema['~standard'].vendor} schema cannot be part of a JSON Schema`);
   if (!isPlainObject(schema))
-    return at(`expected JSON Schema or a Standard Schema (Zod 3.24 or later, Valibot, ArkType), got ${describeValue(schema)}`);
+    return withPath(
+      `expected JSON Schema or a Standard Schema (Zod 3.24 or later, Valibot, ArkType), got ${describeValue(schema)}`,
+    );
   for (const [keyword, value] of Object.entries(schema)) {
     if (value === undefined) continue;
-    const problem = KNOWN.has(keyword) ? invalidValue(keyword, value) : unknownKeyword(schema, keyword, value);
-    if (problem !== null) return at(problem);
+    const problem = KNOWN_KEYWORDS.has(keyword) ? invalidValue(keyword, value) : unknownKeyword(schema, keyword, value);
+    if (problem !== null) return withPath(problem);
     for (const [names, part] of subschemas(keyword, value)) {
       const inner = findSchemaMistake(part, [...path, ...names]);
       if (inner !== null) return inner;
@@ -54,10 +56,10 @@ export function findSchemaMistake(schema: unknown, path: readonly string[] = [])
 }
 
 function subschemas(keyword: string, value: unknown): readonly (readonly [readonly string[], unknown])[] {
-  const isOne = SCHEMA_KEYWORDS.includes(keyword);
-  if (isOne && !Array.isArray(value)) return [[[keyword], value]];
+  const takesOneSchema = SCHEMA_KEYWORDS.includes(keyword);
+  if (takesOneSchema && !Array.isArray(value)) return [[[keyword], value]];
   if (
-    !isOne &&
+    !takesOneSchema &&
     !SCHEMA_LIST_KEYWORDS.includes(keyword) &&
     !SCHEMA_MAP_KEYWORDS.includes(keyword) &&
     !DEFINITION_KEYWORDS.includes(keyword)
@@ -70,7 +72,8 @@ function invalidValue(keyword: string, value: unknown): string | null {
   // Allow the TypeBox extensions that work for JSON values.
   if ((keyword === 'pattern' && value instanceof RegExp) || (keyword === 'type' && value === 'undefined')) return null;
   if (typeof value === 'number' && !Number.isFinite(value)) return `${keyword} must be a finite number, got ${value}`;
-  if ((TEXTS.has(keyword) || keyword === 'type') && isBuiltSchema(value)) return `"${keyword}" is not a field; ${WRAP_FIELDS}`;
+  if ((TEXT_KEYWORDS.has(keyword) || keyword === 'type') && isBuiltSchema(value))
+    return `"${keyword}" is not a field; ${WRAP_FIELDS_ADVICE}`;
   const fault = findMalformedKeyword({ [keyword]: value });
   if (fault !== null) return fault;
   const patterns =
@@ -83,9 +86,11 @@ function invalidValue(keyword: string, value: unknown): string | null {
 function unknownKeyword(schema: object, keyword: string, value: unknown): string | null {
   if (/^(x-|\$|~)/.test(keyword)) return null;
   const isSchema = '~kind' in schema || ASSERTIONS.some((known) => Object.hasOwn(schema, known));
-  if (!isSchema || isBuiltSchema(value)) return `${describeValue(keyword)} is not a JSON Schema keyword; ${WRAP_FIELDS}`;
-  const near = nearest(keyword, ASSERTIONS);
-  return near === null ? null : `unknown keyword "${keyword}"; did you mean "${near}"? Start your own keywords with "x-"`;
+  if (!isSchema || isBuiltSchema(value)) return `${describeValue(keyword)} is not a JSON Schema keyword; ${WRAP_FIELDS_ADVICE}`;
+  const suggestion = nearest(keyword, ASSERTIONS);
+  return suggestion === null
+    ? null
+    : `unknown keyword "${keyword}"; did you mean "${suggestion}"? Start your own keywords with "x-"`;
 }
 
 /** Whether a schema library made the value. TypeBox marks its schemas with a `~kind` property. */

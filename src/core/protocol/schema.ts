@@ -36,7 +36,7 @@ function withMarker(schema: Schema, mark: '~kind' | '~optional', value: unknown)
   return Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(schema), ...marks });
 }
 
-const simple =
+const scalarBuilder =
   (kind: string, type: string) =>
   (options: Schema = {}): Schema =>
     withMarker({ type, ...options }, '~kind', kind);
@@ -44,11 +44,11 @@ const simple =
 const builders = {
   Any: (options: Schema = {}) => withMarker(options, '~kind', 'Any'),
   Unknown: (options: Schema = {}) => withMarker(options, '~kind', 'Unknown'),
-  Boolean: simple('Boolean', 'boolean'),
-  Integer: simple('Integer', 'integer'),
-  Null: simple('Null', 'null'),
-  Number: simple('Number', 'number'),
-  String: simple('String', 'string'),
+  Boolean: scalarBuilder('Boolean', 'boolean'),
+  Integer: scalarBuilder('Integer', 'integer'),
+  Null: scalarBuilder('Null', 'null'),
+  Number: scalarBuilder('Number', 'number'),
+  String: scalarBuilder('String', 'string'),
   Array: (items: Schema, options: Schema = {}) => withMarker({ type: 'array', items, ...options }, '~kind', 'Array'),
   Enum: (values: readonly unknown[], options: Schema = {}) => withMarker({ enum: [...values], ...options }, '~kind', 'Enum'),
   Literal: (value: unknown, options: Schema = {}) =>
@@ -80,16 +80,16 @@ export const Type: Builders = builders as unknown as Builders;
 type Library = Pick<typeof Checking, 'Check' | 'Compile' | 'Errors'>;
 export type Checker = ReturnType<Library['Compile']>;
 
-let provided: (() => Library) | null = null;
+let loadLibrary: (() => Library) | null = null;
 let library: Library | null = null;
 
 /** Registers the function that loads `typebox/schema`. A runtime calls this once in each process. */
-export function provideValidatorLibrary(from: () => Library): void {
-  provided = from;
+export function provideValidatorLibrary(loader: () => Library): void {
+  loadLibrary = loader;
 }
 
 /** Returns the validator library. The first call loads 235 modules, so a host calls this before it starts handling messages. */
 export function validatorLibrary(): Library {
-  assert(library !== null || provided !== null, 'no schema validator is loaded: import a runtime first');
-  return (library ??= provided!());
+  assert(library !== null || loadLibrary !== null, 'no schema validator is loaded: import a runtime first');
+  return (library ??= loadLibrary!());
 }

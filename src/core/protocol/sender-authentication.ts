@@ -96,16 +96,16 @@ export class SenderAuthenticator {
    */
   checkSender(envelope: Envelope, host: string, signature: Uint8Array | null, relays: boolean, now: Millis): Refusal | null {
     const { source } = envelope;
-    const isItself = source.startsWith(host) && (source.length === host.length || source[host.length] === '/');
+    const isFromHostItself = source.startsWith(host) && (source.length === host.length || source[host.length] === '/');
     const contract = this.#options.contract(envelope.type);
     const needsSignature = contract !== undefined && needsOwnSignature(contract);
     const refusal = needsSignature
       ? this.#checkOwnSignature(envelope, signature, now)
-      : isItself || relays
+      : isFromHostItself || relays
         ? null
         : this.#checkCertificate(envelope, host, contract, now);
     if (refusal !== null) return refusal;
-    if (needsSignature && !isItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:'))
+    if (needsSignature && !isFromHostItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:'))
       return { reason: 'bad-signature', detail: `${host} sent a message in the name of another host, ${source}` };
     if (signature !== null) this.#storeSignature(envelope, signature);
     return null;

@@ -26,7 +26,7 @@ interface Issue {
 }
 
 /** The optional Standard JSON Schema extension, with which a library converts its schemas to JSON Schema. */
-interface Converting {
+interface JsonSchemaConverter {
   readonly jsonSchema?: { readonly output: (options: { target: string; libraryOptions?: unknown }) => unknown };
 }
 
@@ -71,7 +71,7 @@ export function validateStandard(schema: StandardSchema, value: unknown): Valida
  * @throws InvalidOptionError if the schema is asynchronous, or its library says that it does not output JSON.
  */
 export function describeStandard(owner: string, schema: StandardSchema): SchemaObject {
-  const { version, vendor, validate, jsonSchema } = schema['~standard'] as StandardSchema['~standard'] & Converting;
+  const { version, vendor, validate, jsonSchema } = schema['~standard'] as StandardSchema['~standard'] & JsonSchemaConverter;
   if (version !== 1 || typeof validate !== 'function')
     throw new InvalidOptionError(`${owner}: the schema does not implement version 1 of Standard Schema`);
   if (getField(schema, 'async') === true)

@@ -105,10 +105,10 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
     const result = validateStandard(standard, copyJson(value, what));
     if (result.findings !== undefined) throw violation(what, result.findings);
     const output = copyJson(result.value, `what the schema makes of ${what}`);
-    const [again] = findings(output);
-    if (again === undefined) return output as T;
-    const problem = `the schema transforms ${what} into a value that it does not accept unchanged (${formatFinding(again)})`;
-    throw new InvalidDataError(`${problem}; move the transform to the handler`, { path: again.path });
+    const [outputProblem] = findings(output);
+    if (outputProblem === undefined) return output as T;
+    const problem = `the schema transforms ${what} into a value that it does not accept unchanged (${formatFinding(outputProblem)})`;
+    throw new InvalidDataError(`${problem}; move the transform to the handler`, { path: outputProblem.path });
   };
   const check = (value: unknown): value is T => findings(value).length === 0;
   return { schema, check, explain: (value) => findings(value).map(formatFinding), parse };
@@ -120,10 +120,10 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
  */
 function findChange(input: unknown, output: unknown): string[] | null {
   if (input === output) return null;
-  const isAlike = Array.isArray(output)
+  const hasSameShape = Array.isArray(output)
     ? Array.isArray(input) && input.length === output.length
     : isPlainObject(output) && isPlainObject(input);
-  if (!isAlike) return [];
+  if (!hasSameShape) return [];
   const given = input as Readonly<Record<string, unknown>>;
   for (const [key, field] of Object.entries(output as object)) {
     const inner = findChange(Object.hasOwn(given, key) ? given[key] : undefined, field);

@@ -8,18 +8,18 @@
 import { fromUtf8, isWellFormed, utf8Into } from '../kernel/index.ts';
 import { FRAME_BYTES_MAX, fitsStringLimit, utf8Length } from './limits.ts';
 
-const BYTES_START = 64 * 1024;
+const INITIAL_BUFFER_BYTES = 64 * 1024;
 /**
  * Written in place of the length of a string that has a lone surrogate, which UTF-8 cannot encode. The string then follows as an
  * escaped JSON literal. No real length is this large.
  */
-const ESCAPED = 2 ** 21;
+const ESCAPED_STRING_MARKER = 2 ** 21;
 const PATH_SEGMENT_MAX = 100;
-const BYTES_KEPT: number = 256 * 1024; // `reset` releases a buffer larger than this, because there is one writer for each peer.
+const RETAINED_BUFFER_BYTES_MAX: number = 256 * 1024; // `reset` releases a buffer larger than this, because there is one writer for each peer.
 
 /** Writes a payload. Each write method returns false on failure and sets `problem`. */
 export class Writer {
-  bytes: Uint8Array = new Uint8Array(BYTES_START);
+  bytes: Uint8Array = new Uint8Array(INITIAL_BUFFER_BYTES);
   /** The offset of the next byte. */
   at = 0;
   /** The text lane's content so far. */
@@ -39,7 +39,7 @@ export class Writer {
 
   /** Discards what was written and continues at offset `at`. */
   reset(at: number): void {
-    if (this.bytes.length > BYTES_KEPT) this.#use(new Uint8Array(BYTES_START));
+    if (this.bytes.length > RETAINED_BUFFER_BYTES_MAX) this.#setBuffer(new Uint8Array(INITIAL_BUFFER_BYTES));
     this.at = at;
     this.text = '';
   }
@@ -71,11 +71,11 @@ export class Writer {
     }
     const larger = new Uint8Array(Math.min(this.#bytesMax, Math.max(needed, this.bytes.length * 2)));
     larger.set(this.bytes.subarray(0, this.at));
-    this.#use(larger);
+    this.#setBuffer(larger);
     return true;
   }
 
-  #use(bytes: Uint8Array): void {
+  #setBuffer(bytes: Uint8Array): void {
     this.bytes = bytes;
     this.#view = new DataView(bytes.buffer);
   }
@@ -123,7 +123,7 @@ export class Writer {
     if (!isWellFormed(value)) {
       const literal = JSON.stringify(value);
       this.text += literal;
-      return this.varint(ESCAPED) && this.varint(literal.length);
+      return this.varint(ESCAPED_STRING_MARKER) && this.varint(literal.length);
     }
     this.text += value;
     return this.varint(value.length);
@@ -159,7 +159,7 @@ export class Reader {
   readonly #end: number;
   readonly #text: string;
   /** True if the text has non-ASCII characters. Only then can a string end inside a surrogate pair. */
-  readonly #wide: boolean;
+  readonly #hasNonAscii: boolean;
   #at: number;
   #textAt = 0;
   /** The first problem, or '' if there is none. Values read after a problem are meaningless, so loops must check it. */
@@ -179,7 +179,7 @@ export class Reader {
       }
     }
     this.#text = text;
-    this.#wide = text.length !== textEnd - textStart;
+    this.#hasNonAscii = text.length !== textEnd - textStart;
   }
 
   refuse(problem: string): void {
@@ -246,7 +246,7 @@ export class Reader {
 
   string(): string {
     const length = this.varint();
-    const value = length === ESCAPED ? this.#unescape(this.#take(this.varint())) : this.#take(length);
+    const value = length === ESCAPED_STRING_MARKER ? this.#unescape(this.#readText(this.varint())) : this.#readText(length);
     if (!fitsStringLimit(value)) this.refuse('a string is longer than 256 KiB');
     return value;
   }
@@ -262,7 +262,7 @@ export class Reader {
     return '';
   }
 
-  #take(length: number): string {
+  #readText(length: number): string {
     const start = this.#textAt;
     if (length > this.#text.length - start) {
       this.refuse('a string is longer than the text');
@@ -271,7 +271,7 @@ export class Reader {
     if (length === 0) return '';
     this.#textAt = start + length;
     const value = this.#text.substring(start, this.#textAt);
-    if (this.#wide && splitsSurrogatePair(value)) this.refuse('a string ends inside a character');
+    if (this.#hasNonAscii && splitsSurrogatePair(value)) this.refuse('a string ends inside a character');
     return value;
   }
 }

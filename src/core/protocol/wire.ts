@@ -79,11 +79,11 @@ const SUPPORTED_KEYWORDS = new Set(
 
 function compileSchema(raw: unknown, depth: number): Shape {
   if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key)))
-    return generic(depth);
+    return genericShape(depth);
   const schema = raw as Schema;
-  if ('const' in schema) return isLiteral(schema.const) ? enumShape([schema.const]) : generic(depth);
-  if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? enumShape(schema.enum) : generic(depth);
-  if (schema.anyOf !== undefined) return schema.type === undefined ? unionShape(schema.anyOf, depth) : generic(depth);
+  if ('const' in schema) return isLiteral(schema.const) ? enumShape([schema.const]) : genericShape(depth);
+  if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? enumShape(schema.enum) : genericShape(depth);
+  if (schema.anyOf !== undefined) return schema.type === undefined ? unionShape(schema.anyOf, depth) : genericShape(depth);
   switch (schema.type) {
     case 'null':
       return enumShape([null]);
@@ -100,7 +100,7 @@ function compileSchema(raw: unknown, depth: number): Shape {
     case 'object':
       return objectShape(schema, depth);
     default:
-      return generic(depth);
+      return genericShape(depth);
   }
 }
 
@@ -169,7 +169,7 @@ const STRING: Shape = {
 function unionShape(schemas: readonly unknown[], depth: number): Shape {
   const literals = schemas.map((each) => (each as Schema | null)?.const);
   if (schemas.length > 0 && literals.every(isLiteral)) return enumShape(literals);
-  if (schemas.length === 0 || schemas.length > 128) return generic(depth);
+  if (schemas.length === 0 || schemas.length > 128) return genericShape(depth);
   const shapes = schemas.map((each) => compileSchema(each, depth));
   return {
     bytesMin: 1,
@@ -191,9 +191,9 @@ function unionShape(schemas: readonly unknown[], depth: number): Shape {
 }
 
 function arrayShape(schema: Schema, depth: number): Shape {
-  if (schema.items === undefined || Array.isArray(schema.items) || depth > DEPTH_MAX) return generic(depth);
+  if (schema.items === undefined || Array.isArray(schema.items) || depth > DEPTH_MAX) return genericShape(depth);
   const item = compileSchema(schema.items, depth + 1);
-  if (item.bytesMin === 0) return generic(depth);
+  if (item.bytesMin === 0) return genericShape(depth);
   return {
     bytesMin: 1,
     write: (value, to) => {
@@ -225,16 +225,16 @@ function objectShape(schema: Schema, depth: number): Shape {
   const { properties = {}, patternProperties = {}, additionalProperties } = schema;
   const names = Object.keys(properties).toSorted();
   const patterns = Object.keys(patternProperties);
-  if (depth > DEPTH_MAX || names.length > KEYS_MAX || names.some((name) => GENERIC_NAMES.has(name))) return generic(depth);
+  if (depth > DEPTH_MAX || names.length > KEYS_MAX || names.some((name) => GENERIC_NAMES.has(name))) return genericShape(depth);
   if (names.length === 0 && patterns.length === 1) return recordShape(patternProperties[patterns[0]!], depth);
   if (names.length === 0 && patterns.length === 0 && typeof additionalProperties === 'object') {
     return recordShape(additionalProperties, depth);
   }
   const required = new Set(schema.required ?? []);
   if (additionalProperties !== false || patterns.length > 0 || [...required].some((name) => !names.includes(name))) {
-    return generic(depth);
+    return genericShape(depth);
   }
-  return closedObject(
+  return closedObjectShape(
     names.map((name) => ({
       name,
       shape: compileSchema(properties[name], depth + 1),
@@ -253,7 +253,7 @@ interface Field {
 }
 
 /** The codec of an object that allows only its declared fields: the presence bits of the optional fields, and then the values. */
-function closedObject(fields: readonly Field[]): Shape {
+function closedObjectShape(fields: readonly Field[]): Shape {
   const optional = fields.filter((field) => field.optional).length;
   const bitBytes = Math.ceil(optional / 8);
   return {
@@ -266,7 +266,7 @@ function closedObject(fields: readonly Field[]): Shape {
       to.at += bitBytes;
       for (let i = bits; i < to.at; i++) to.bytes[i] = 0;
       let bit = 0;
-      let found = 0;
+      let writtenCount = 0;
       for (const { name, shape, optional: isOptional, inherited } of fields) {
         const field = inherited && !Object.hasOwn(object, name) ? undefined : object[name];
         if (isOptional) {
@@ -274,12 +274,12 @@ function closedObject(fields: readonly Field[]): Shape {
           if (field === undefined) continue;
           to.bytes[bits + ((bit - 1) >> 3)]! |= 1 << ((bit - 1) & 7);
         } else if (field === undefined) return to.refuse(`the field ${name} is missing`);
-        found += 1;
+        writtenCount += 1;
         if (!shape.write(field, to)) return to.within(name);
       }
       return (
-        found === countKeys(object) ||
-        found === countFields(object) ||
+        writtenCount === countKeys(object) ||
+        writtenCount === countFields(object) ||
         to.refuse('an object has a field that its contract does not allow')
       );
     },
@@ -361,7 +361,7 @@ function readFields(from: Reader, read: () => unknown): Record<string, unknown> 
 const TAGS = { null: 0, false: 1, true: 2, integer: 3, double: 4, string: 5, array: 6, object: 7 } as const;
 
 /** The generic codec. It checks the nesting depth at run time, because no schema bounds it. */
-function generic(depth: number): Shape {
+function genericShape(depth: number): Shape {
   return {
     bytesMin: 1,
     write: (value, to) => writeAny(value, to, depth),

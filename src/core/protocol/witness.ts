@@ -45,7 +45,7 @@ export function judgeCheckpoint(
 ): CheckpointVerdict {
   const from: number[] = [];
   for (const seen of known) {
-    const detail = contradiction(seen.checkpoint, offered);
+    const detail = findContradiction(seen.checkpoint, offered);
     if (detail !== null) return { kind: 'split', known: seen, detail };
   }
   if (known.some(({ checkpoint }) => checkpoint.size > offered.size)) return { kind: 'late' };
@@ -74,7 +74,7 @@ export function judgeCheckpoint(
  * Explains why the two checkpoints cannot both come from an append-only log. Returns null if that cannot be shown without a
  * proof. Symmetric.
  */
-function contradiction(a: Checkpoint, b: Checkpoint): string | null {
+function findContradiction(a: Checkpoint, b: Checkpoint): string | null {
   if (a.size === b.size) return equalBytes(a.root, b.root) ? null : `two logs of ${a.size} entries have different roots`;
   if (a.at === undefined || b.at === undefined) return null;
   const [shorter, longer] = a.size < b.size ? [a, b] : [b, a];

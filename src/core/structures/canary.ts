@@ -50,9 +50,9 @@ export function judgeCanary(
   share: number,
   { odds, costMax }: CanaryRules,
 ): CanaryVerdict {
-  const [before, after] = [rateBounds(now, odds), rateBounds(next, odds)];
-  if (after.low > Math.max(allowed, before.high)) return 'worse';
-  return (after.high - Math.max(allowed, before.low)) * share <= costMax * 100 ? 'harmless' : 'open';
+  const [currentBounds, canaryBounds] = [rateBounds(now, odds), rateBounds(next, odds)];
+  if (canaryBounds.low > Math.max(allowed, currentBounds.high)) return 'worse';
+  return (canaryBounds.high - Math.max(allowed, currentBounds.low)) * share <= costMax * 100 ? 'harmless' : 'open';
 }
 
 /** Confidence bounds on a failure rate, in millionths and rounded outwards. O(1). */
@@ -66,10 +66,10 @@ export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly 
     return logCoefficient + logFailures + (bad === of ? 0 : (of - bad) * naturalLog(1 - rate / MILLION)) <= 0;
   };
   // The rejected rates lie on both sides of the observed rate. Find the closest one on each side.
-  const middle = Math.floor((bad * MILLION) / of);
+  const observedRate = Math.floor((bad * MILLION) / of);
   return {
-    low: isRejected(0) ? lastSatisfying(0, middle, isRejected) : 0,
-    high: isRejected(MILLION) ? lastSatisfying(MILLION, middle + 1, isRejected) : MILLION,
+    low: isRejected(0) ? lastSatisfying(0, observedRate, isRejected) : 0,
+    high: isRejected(MILLION) ? lastSatisfying(MILLION, observedRate + 1, isRejected) : MILLION,
   };
 }
 
@@ -77,8 +77,8 @@ export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly 
  * Binary search between a value that satisfies the predicate and one that does not. Returns the last integer, going from the
  * first towards the second, that satisfies it.
  */
-function lastSatisfying(out: number, within: number, predicate: (value: number) => boolean): number {
-  let [yes, no] = [out, within];
+function lastSatisfying(satisfying: number, failing: number, predicate: (value: number) => boolean): number {
+  let [yes, no] = [satisfying, failing];
   while (Math.abs(no - yes) > 1) {
     const between = Math.floor((yes + no) / 2);
     if (predicate(between)) yes = between;

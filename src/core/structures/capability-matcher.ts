@@ -37,17 +37,17 @@ interface Candidate {
 }
 
 export class CapabilityMatcher {
-  readonly #agents: number;
-  readonly #words: number;
+  readonly #agentCount: number;
+  readonly #wordCount: number;
   readonly #terms = new Map<string, Int32Array>();
   readonly #available: Int32Array;
   readonly #empty: Int32Array;
 
   constructor(agents: number) {
-    this.#agents = agents;
-    this.#words = (agents + 31) >>> 5;
-    this.#available = new Int32Array(this.#words);
-    this.#empty = new Int32Array(this.#words);
+    this.#agentCount = agents;
+    this.#wordCount = (agents + 31) >>> 5;
+    this.#available = new Int32Array(this.#wordCount);
+    this.#empty = new Int32Array(this.#wordCount);
   }
 
   /**
@@ -55,7 +55,7 @@ export class CapabilityMatcher {
    * index is full. O(all terms).
    */
   describe(agent: number, capabilities: readonly Need[], attributes: Readonly<Record<string, string>> = {}): boolean {
-    assert(agent >= 0 && agent < this.#agents, `agent ${agent} of ${this.#agents}`);
+    assert(agent >= 0 && agent < this.#agentCount, `agent ${agent} of ${this.#agentCount}`);
     const terms = new Set(Object.entries(attributes).map(([name, value]) => attributeTerm(name, value)));
     for (const { capability, level = 1 } of capabilities) {
       checkLevel(level);
@@ -68,7 +68,7 @@ export class CapabilityMatcher {
     this.remove(agent);
     for (const term of terms) {
       let bits = this.#terms.get(term);
-      if (bits === undefined) this.#terms.set(term, (bits = new Int32Array(this.#words)));
+      if (bits === undefined) this.#terms.set(term, (bits = new Int32Array(this.#wordCount)));
       bits[agent >>> 5]! |= 1 << (agent & 31);
     }
     this.setAvailable(agent, true);
@@ -92,14 +92,14 @@ export class CapabilityMatcher {
   match(query: MatchQuery, cost: ArrayLike<number> | null = null): readonly number[] {
     const { prefer = [], limit } = query;
     assert(prefer.length <= PREFERENCES_MAX, `${prefer.length} preferences: at most ${PREFERENCES_MAX}`);
-    const required = this.#required(query).map((term) => this.#bits(term));
+    const required = this.#requiredTerms(query).map((term) => this.#bitsetFor(term));
     const preferred = prefer.map((each) =>
-      this.#bits('attribute' in each ? attributeTerm(each.attribute, each.value) : levelTerm(each)),
+      this.#bitsetFor('attribute' in each ? attributeTerm(each.attribute, each.value) : levelTerm(each)),
     );
     if (limit <= 0) return [];
     const best: Candidate[] = []; // sorted, with at most `limit` entries
     let worst: Candidate | null = null; // the last entry once `best` is full; it rules out most candidates
-    for (let word = 0; word < this.#words; word++) {
+    for (let word = 0; word < this.#wordCount; word++) {
       // Intersect the bitsets for 32 agents at a time, and then visit each remaining agent, lowest bit first.
       let bits = this.#available[word]!;
       for (let i = 0; i < required.length && bits !== 0; i++) bits &= required[i]![word]!;
@@ -126,15 +126,15 @@ export class CapabilityMatcher {
    * (`leftWithAllBefore`). The first row whose `leftWithAllBefore` is 0 shows which combination no agent has.
    */
   explainNoMatch(query: MatchQuery): NoMatch {
-    const left = new Int32Array(this.#words).fill(-1);
-    return [...this.#required(query), 'available'].map((term) => {
-      const bits = term === 'available' ? this.#available : this.#bits(term);
-      for (let word = 0; word < this.#words; word++) left[word]! &= bits[word]!;
+    const left = new Int32Array(this.#wordCount).fill(-1);
+    return [...this.#requiredTerms(query), 'available'].map((term) => {
+      const bits = term === 'available' ? this.#available : this.#bitsetFor(term);
+      for (let word = 0; word < this.#wordCount; word++) left[word]! &= bits[word]!;
       return { term, have: countBits(bits), leftWithAllBefore: countBits(left) };
     });
   }
 
-  #required({ needs, attributes = {} }: MatchQuery): string[] {
+  #requiredTerms({ needs, attributes = {} }: MatchQuery): string[] {
     return [...needs.map(levelTerm), ...Object.entries(attributes).map(([name, value]) => attributeTerm(name, value))];
   }
 
@@ -142,7 +142,7 @@ export class CapabilityMatcher {
     for (const [term, bits] of this.#terms) if (bits.every((word) => word === 0)) this.#terms.delete(term);
   }
 
-  #bits(term: string): Int32Array {
+  #bitsetFor(term: string): Int32Array {
     return this.#terms.get(term) ?? this.#empty;
   }
 }

@@ -25,8 +25,8 @@ export class GcraTable {
   constructor(keys: number, limits: readonly RateLimit[], origin: number) {
     assert(limits.length >= 1 && limits.length <= 256, `${limits.length} limits: 1 to 256`);
     for (const { count, perMs, burst } of limits) {
-      const whole = [count, perMs, burst].every((each) => Number.isInteger(each) && each >= 1);
-      assert(whole, `a limit of ${count} in ${perMs} ms, burst ${burst}: whole numbers from 1`);
+      const areIntegers = [count, perMs, burst].every((each) => Number.isInteger(each) && each >= 1);
+      assert(areIntegers, `a limit of ${count} in ${perMs} ms, burst ${burst}: whole numbers from 1`);
       assert(count <= 1_000_000, `a limit of ${count} in ${perMs} ms: at most 1,000,000, so that 200 years stay exact`);
     }
     this.#limits = limits;
@@ -49,10 +49,10 @@ export class GcraTable {
   take(key: number, now: number, cost = 1): number {
     const { count, perMs, burst } = this.#limits[this.#limitIndexByKey[key]!]!;
     if (cost > burst) return Infinity;
-    const at = (now - this.#origin) * count;
-    const fullAt = Math.max(this.#fullAt[key]!, at) + cost * perMs;
-    const over = fullAt - at - burst * perMs;
-    if (over > 0) return Math.ceil(over / count);
+    const scaledNow = (now - this.#origin) * count;
+    const fullAt = Math.max(this.#fullAt[key]!, scaledNow) + cost * perMs;
+    const excess = fullAt - scaledNow - burst * perMs;
+    if (excess > 0) return Math.ceil(excess / count);
     this.#fullAt[key] = fullAt;
     return 0;
   }

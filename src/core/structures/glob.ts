@@ -123,32 +123,32 @@ function endOfClass(text: string, open: number): number {
 }
 
 function tokenize(text: string): Token[] {
-  const found: Token[] = [];
+  const tokens: Token[] = [];
   for (let i = 0; i < text.length; i++) {
     const char = text[i]!;
     if (char === '*') {
       let end = i;
       while (text[end] === '*') end++;
-      const whole = end - i === 2 && (i === 0 || text[i - 1] === '/');
-      if (whole && end === text.length) found.push({ kind: 'rest' });
-      else if (whole && text[end] === '/') {
-        if (found.at(-1)?.kind !== 'segments') found.push({ kind: 'segments' }); // consecutive **/ segments collapse into one
+      const isGlobstar = end - i === 2 && (i === 0 || text[i - 1] === '/');
+      if (isGlobstar && end === text.length) tokens.push({ kind: 'rest' });
+      else if (isGlobstar && text[end] === '/') {
+        if (tokens.at(-1)?.kind !== 'segments') tokens.push({ kind: 'segments' }); // consecutive **/ segments collapse into one
         end++;
-      } else found.push({ kind: 'star' });
+      } else tokens.push({ kind: 'star' });
       i = end - 1;
-    } else if (char === '?') found.push({ kind: 'any' });
+    } else if (char === '?') tokens.push({ kind: 'any' });
     else if (char === '[') {
       const end = endOfClass(text, i);
-      found.push(parseCharacterClass(text.slice(i + 1, end)));
+      tokens.push(parseCharacterClass(text.slice(i + 1, end)));
       i = end;
     } else {
       if (char === '\\' && ++i >= text.length) throw new InvalidPatternError('ends in a backslash');
       const code = text.codePointAt(i)!;
-      found.push({ kind: 'character', code });
+      tokens.push({ kind: 'character', code });
       if (code > 0xffff) i++;
     }
   }
-  return found;
+  return tokens;
 }
 
 function parseCharacterClass(body: string): Token {

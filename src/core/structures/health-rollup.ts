@@ -100,21 +100,21 @@ export class HealthRollup {
       if (parentNode === -1) break;
       moveCount(this.#children, parentNode, before, after);
       before = this.#state[parentNode]!;
-      after = this.#rolledUp(parentNode);
+      after = this.#computeState(parentNode);
       node = parentNode;
     }
     return changes;
   }
 
   /** Computes a node's state as the configured quantile of its children's states. */
-  #rolledUp(node: number): number {
+  #computeState(node: number): number {
     const at = node * STATES;
     let present = 0;
     for (let state = 0; state < STATES; state++) present += this.#children[at + state]!;
     if (present === 0) return ABSENT;
     const rank = Math.max(1, Math.ceil((this.#permille[node]! * present) / 1000));
     let state = 0;
-    for (let passed = this.#children[at]!; passed < rank; passed += this.#children[at + state]!) state += 1;
+    for (let cumulative = this.#children[at]!; cumulative < rank; cumulative += this.#children[at + state]!) state += 1;
     return state;
   }
 }

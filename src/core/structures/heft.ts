@@ -62,10 +62,10 @@ function meanCosts({ dag, processors, cost }: ScheduleProblem): Float64Array {
  * processors + edges).
  */
 export function upwardRanks(problem: ScheduleProblem): Float64Array {
-  return upward(problem.dag, meanCosts(problem));
+  return computeUpwardRanks(problem.dag, meanCosts(problem));
 }
 
-function upward(dag: Dag, mean: Float64Array): Float64Array {
+function computeUpwardRanks(dag: Dag, mean: Float64Array): Float64Array {
   const rank = new Float64Array(dag.size);
   for (let at = dag.size - 1; at >= 0; at--) {
     const i = dag.order[at]!;
@@ -83,7 +83,7 @@ function upward(dag: Dag, mean: Float64Array): Float64Array {
  * Sorts tasks by descending rank. With zero costs a task can tie with its dependency, so ties are broken by depth and then by
  * index.
  */
-function byRank(dag: Dag, rank: Float64Array): Int32Array {
+function sortByRank(dag: Dag, rank: Float64Array): Int32Array {
   const order = new Int32Array(dag.size);
   for (let i = 0; i < dag.size; i++) order[i] = i;
   return order.toSorted((a, b) => rank[b]! - rank[a]! || dag.depth[a]! - dag.depth[b]! || a - b);
@@ -102,7 +102,7 @@ class Placement {
   readonly #insertion: boolean;
   readonly #gapStart: number[][] = [];
   readonly #gapEnd: number[][] = [];
-  readonly #local: Float64Array; // by processor: the latest finish of a predecessor that ran on it
+  readonly #localFinish: Float64Array; // by processor: the latest finish of a predecessor that ran on it
 
   constructor(problem: ScheduleProblem, insertion: boolean) {
     const { dag, processors } = problem;
@@ -111,7 +111,7 @@ class Placement {
     this.start = new Float64Array(dag.size);
     this.finish = new Float64Array(dag.size);
     this.processor = new Int32Array(dag.size);
-    this.#local = new Float64Array(processors);
+    this.#localFinish = new Float64Array(processors);
     for (let p = 0; p < processors; p++) {
       this.#gapStart.push([0]);
       this.#gapEnd.push([Infinity]);
@@ -121,33 +121,33 @@ class Placement {
   /** Places the task on the processor where it finishes earliest. All its predecessors must have been placed. */
   place(i: number): void {
     const { dag, processors, cost } = this.#problem;
-    const local = this.#local.fill(0);
-    // An input from another processor arrives after its transfer time. `remote` is the latest such arrival, and `remoteFrom` is
-    // the processor that sends it. `remoteElse` is the latest arrival from any other processor. On `remoteFrom` the task must
-    // wait for `remoteElse`, and on every other processor for `remote`.
-    let remote = 0;
-    let remoteFrom = -1;
-    let remoteElse = 0;
+    const local = this.#localFinish.fill(0);
+    // An input from another processor arrives after its transfer time. `latestArrival` is the latest such arrival, and `latestSender` is
+    // the processor that sends it. `latestOtherArrival` is the latest arrival from any other processor. On `latestSender` the task must
+    // wait for `latestOtherArrival`, and on every other processor for `latestArrival`.
+    let latestArrival = 0;
+    let latestSender = -1;
+    let latestOtherArrival = 0;
     for (let e = dag.predecessorStart[i]!; e < dag.predecessorStart[i + 1]!; e++) {
       const j = dag.predecessor[e]!;
       const p = this.processor[j]!;
       const done = this.finish[j]!;
       if (done > local[p]!) local[p] = done;
       const arrival = done + dag.predecessorWeight[e]!;
-      if (p === remoteFrom) {
-        if (arrival > remote) remote = arrival;
-      } else if (arrival > remote) {
-        remoteElse = remote;
-        remote = arrival;
-        remoteFrom = p;
-      } else if (arrival > remoteElse) remoteElse = arrival;
+      if (p === latestSender) {
+        if (arrival > latestArrival) latestArrival = arrival;
+      } else if (arrival > latestArrival) {
+        latestOtherArrival = latestArrival;
+        latestArrival = arrival;
+        latestSender = p;
+      } else if (arrival > latestOtherArrival) latestOtherArrival = arrival;
     }
     let best = Infinity;
     let bestProcessor = -1;
     let bestGap = -1;
     for (let p = 0; p < processors; p++) {
       const c = cost[i * processors + p]!;
-      const ready = Math.max(local[p]!, p === remoteFrom ? remoteElse : remote);
+      const ready = Math.max(local[p]!, p === latestSender ? latestOtherArrival : latestArrival);
       if (ready + c >= best) continue; // also skips processors that cannot run the task
       const gap = this.#gapFor(p, ready, c);
       const finish = Math.max(this.#gapStart[p]![gap]!, ready) + c;
@@ -161,7 +161,7 @@ class Placement {
     const start = Math.max(
       this.#gapStart[bestProcessor]![bestGap]!,
       local[bestProcessor]!,
-      bestProcessor === remoteFrom ? remoteElse : remote,
+      bestProcessor === latestSender ? latestOtherArrival : latestArrival,
     );
     this.start[i] = start;
     this.finish[i] = best;
@@ -210,7 +210,7 @@ class Placement {
 
 /** Heterogeneous Earliest Finish Time. O(edges + tasks x processors x gaps examined). */
 export function heft(problem: ScheduleProblem, options: { readonly insertion: boolean } = { insertion: true }): Schedule {
-  const order = byRank(problem.dag, upwardRanks(problem));
+  const order = sortByRank(problem.dag, upwardRanks(problem));
   const placement = new Placement(problem, options.insertion);
   for (const i of order) placement.place(i);
   return placement.toSchedule(order);

@@ -27,9 +27,9 @@ export class LeaseContender {
   readonly #hostId: string;
   readonly #ttlMs: number;
   readonly #graceMs: number;
-  #seen: SharedLease | null = null;
-  #seenAt = 0;
-  #heldUntil = 0; // When this host's lease ends, on the local clock. Meaningful only while `#seen` names this host.
+  #lastRecord: SharedLease | null = null;
+  #lastChangeSeenAt = 0;
+  #heldUntil = 0; // When this host's lease ends, on the local clock. Meaningful only while `#lastRecord` names this host.
   #pendingWrite: { readonly record: SharedLease; readonly at: number } | null = null;
 
   constructor(hostId: string, ttlMs: number, graceMs: number) {
@@ -41,12 +41,12 @@ export class LeaseContender {
 
   /** Reports the result of a read. `record` is null if none exists yet. */
   see(record: SharedLease | null, now: number): void {
-    if (record === null || (this.#seen !== null && isSameRecord(record, this.#seen))) return;
+    if (record === null || (this.#lastRecord !== null && isSameRecord(record, this.#lastRecord))) return;
     // Ignore a stale record, which a lagging replica of the store can return.
-    if (this.#seen !== null && isBefore(record, this.#seen)) return;
-    if (record.holder !== this.#hostId || record.token !== this.#seen?.token) this.#heldUntil = 0;
-    this.#seen = record;
-    this.#seenAt = now;
+    if (this.#lastRecord !== null && isBefore(record, this.#lastRecord)) return;
+    if (record.holder !== this.#hostId || record.token !== this.#lastRecord?.token) this.#heldUntil = 0;
+    this.#lastRecord = record;
+    this.#lastChangeSeenAt = now;
   }
 
   /**
@@ -54,14 +54,14 @@ export class LeaseContender {
    * attempts.
    */
   next(now: number): LeaseStep {
-    const { holder, token, beat, ttlMs } = this.#seen ?? { holder: null, token: 0, beat: 0, ttlMs: 0 };
+    const { holder, token, beat, ttlMs } = this.#lastRecord ?? { holder: null, token: 0, beat: 0, ttlMs: 0 };
     if (this.token(now) !== null) {
       const renewAt = this.#heldUntil - this.#ttlMs + Math.floor(this.#ttlMs / 3);
       if (now < renewAt) return { do: 'wait', ms: renewAt - now };
       return this.#requestWrite({ holder: this.#hostId, token, beat: beat + 1, ttlMs: this.#ttlMs }, now);
     }
     // A lease that is free or reserved for this host can be acquired at once. Another host's lease must first expire.
-    const freeAt = holder === null || holder === this.#hostId ? now : this.#seenAt + ttlMs + this.#graceMs;
+    const freeAt = holder === null || holder === this.#hostId ? now : this.#lastChangeSeenAt + ttlMs + this.#graceMs;
     if (now < freeAt) return { do: 'wait', ms: freeAt - now };
     return this.#requestWrite({ holder: this.#hostId, token: token + 1, beat: 0, ttlMs: this.#ttlMs }, now);
   }
@@ -87,22 +87,24 @@ export class LeaseContender {
     );
     const { at } = this.#pendingWrite;
     this.#pendingWrite = null;
-    if (this.#seen !== null && isBefore(record, this.#seen)) return; // a newer record has already been seen
-    this.#seen = record;
-    this.#seenAt = now;
+    if (this.#lastRecord !== null && isBefore(record, this.#lastRecord)) return; // a newer record has already been seen
+    this.#lastRecord = record;
+    this.#lastChangeSeenAt = now;
     this.#heldUntil = at + this.#ttlMs;
   }
 
   /** Returns the fencing token while this host holds the lease according to its own clock, and otherwise null. */
   token(now: number): number | null {
-    return this.#seen !== null && this.#seen.holder === this.#hostId && now < this.#heldUntil ? this.#seen.token : null;
+    return this.#lastRecord !== null && this.#lastRecord.holder === this.#hostId && now < this.#heldUntil
+      ? this.#lastRecord.token
+      : null;
   }
 
   #stop(now: number, next: string | null): SharedLease | null {
     const token = this.token(now);
     if (token === null) return null;
     this.#heldUntil = 0;
-    return { holder: next, token, beat: this.#seen!.beat + 1, ttlMs: this.#ttlMs };
+    return { holder: next, token, beat: this.#lastRecord!.beat + 1, ttlMs: this.#ttlMs };
   }
 
   #requestWrite(record: SharedLease, now: number): LeaseStep {

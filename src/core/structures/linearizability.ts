@@ -100,10 +100,10 @@ export function checkLinearizability<State, Input, Output>(
       const search = searches.get(name) ?? new Search(model, operations);
       searches.set(name, search);
       const before = search.steps;
-      const found = search.run(Math.min(budget, stepsMax - steps));
+      const outcome = search.run(Math.min(budget, stepsMax - steps));
       steps += search.steps - before;
-      if (found === 'unknown') continue;
-      if (found === 'violation')
+      if (outcome === 'unknown') continue;
+      if (outcome === 'violation')
         return { verdict: 'violation', steps, violation: shortestViolation(model, name, search, stepsMax) };
       orders.set(name, search.order());
       parts.delete(name);
@@ -130,11 +130,11 @@ function shortestViolation<State, Input, Output>(
   let stepsLeft = stepsMax;
   for (const end of search.returnsFrom(search.blockedAt)) {
     const prefixSearch = new Search(model, search.before(end));
-    const found = prefixSearch.run(stepsLeft);
+    const outcome = prefixSearch.run(stepsLeft);
     stepsLeft -= prefixSearch.steps;
-    if (found === 'ok') explained = prefixSearch;
-    if (found === 'violation') last = prefixSearch;
-    if (found !== 'ok') break;
+    if (outcome === 'ok') explained = prefixSearch;
+    if (outcome === 'violation') last = prefixSearch;
+    if (outcome !== 'ok') break;
   }
   const prefix = last.operations; // The operations of `explained` are a prefix of these, so both searches use the same indexes.
   const blocked = last.blocked();
@@ -169,7 +169,7 @@ class Search<State, Input, Output> {
   readonly #states: State[] = [];
   readonly #stateIds = new Map<string | number, number>();
   readonly #stepCache = new WordTable(true);
-  readonly #seen = new WordTable(false);
+  readonly #visitedConfigurations = new WordTable(false);
   readonly #taken: number[] = [];
   readonly #stateBefore: number[] = [];
   /** For each taken operation, whether it is a read that was taken eagerly. Such a read is not a choice point. */
@@ -222,7 +222,7 @@ class Search<State, Input, Output> {
       if (this.#cursor === NONE) {
         this.#takeReads();
         if (this.#remaining === 0) return 'ok';
-        const isNew = this.#seen.add(this.#lowSum, this.#highSum, this.#state);
+        const isNew = this.#visitedConfigurations.add(this.#lowSum, this.#highSum, this.#state);
         if (isNew) this.#cursor = this.#next[0]!;
         else if (!this.#backtrack()) return 'violation';
       }
@@ -232,8 +232,8 @@ class Search<State, Input, Output> {
         const state = this.#step(operation);
         // Skip a pending operation that would not change the state, since it need not happen at all. Reads that fit were taken
         // above.
-        const idle = state === this.#state && this.#returnEntry[operation] === NONE;
-        if (state === NONE || idle) this.#cursor = this.#next[entry]!;
+        const isPendingNoOp = state === this.#state && this.#returnEntry[operation] === NONE;
+        if (state === NONE || isPendingNoOp) this.#cursor = this.#next[entry]!;
         else this.#take(operation, state, false);
       } else {
         this.blockedAt = Math.max(this.blockedAt, entry);

@@ -43,11 +43,11 @@ export class QuantileSketch {
   add(value: number, count = 1): void {
     if (!Number.isSafeInteger(value) || value < 0) assert(false, `${value} is no whole number from 0`);
     if (value > this.#valueMax) this.#clamped += count;
-    const kept = Math.min(value, this.#valueMax);
-    this.#counts[this.#bucketIndex(kept)]! += count;
+    const clampedValue = Math.min(value, this.#valueMax);
+    this.#counts[this.#bucketIndex(clampedValue)]! += count;
     this.#count += count;
-    if (kept < this.#min) this.#min = kept;
-    if (kept > this.#max) this.#max = kept;
+    if (clampedValue < this.#min) this.#min = clampedValue;
+    if (clampedValue > this.#max) this.#max = clampedValue;
   }
 
   merge(other: QuantileSketch): void {
@@ -88,16 +88,16 @@ export class QuantileSketch {
   #bucketIndex(value: number): number {
     const row = Math.max(0, bitLength(value) - this.#bits);
     if (row === 0) return value;
-    const first = powerOfTwo(this.#bits);
-    return row * first + (Math.floor(value / powerOfTwo(row - 1)) - first);
+    const bucketsPerRow = powerOfTwo(this.#bits);
+    return row * bucketsPerRow + (Math.floor(value / powerOfTwo(row - 1)) - bucketsPerRow);
   }
 
   #bucketMidpoint(bucket: number): number {
-    const first = powerOfTwo(this.#bits);
-    const row = Math.floor(bucket / first);
+    const bucketsPerRow = powerOfTwo(this.#bits);
+    const row = Math.floor(bucket / bucketsPerRow);
     if (row === 0) return bucket;
     const width = powerOfTwo(row - 1);
-    return (first + (bucket % first)) * width + Math.floor(width / 2);
+    return (bucketsPerRow + (bucket % bucketsPerRow)) * width + Math.floor(width / 2);
   }
 }
 

@@ -78,17 +78,25 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const plans = agents.map(({ plan }) => plan);
   const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
   const isEmitted = (contract: Contract, except: object): boolean =>
-    plans.some((one) => one !== except && has(one.says, contract));
+    plans.some((one) => one !== except && includesContract(one.says, contract));
   // An agent's `plan` lists the contracts that it receives (`takes`), emits (`says`) and answers calls of (`offers`). The fleet's
   // inputs are the contracts that an agent receives and no other agent emits. Its outputs are those that no agent receives.
-  const entering = plans.flatMap((plan) => plan.takes.filter((one) => !isEmitted(one, plan) && !has(offers, one)));
-  const leaving = plans.flatMap(({ says }) => says.filter((one) => !plans.some(({ takes }) => has(takes, one))));
+  const inferredInputs = plans.flatMap((plan) =>
+    plan.takes.filter((one) => !isEmitted(one, plan) && !includesContract(offers, one)),
+  );
+  const inferredOutputs = plans.flatMap(({ says }) =>
+    says.filter((one) => !plans.some(({ takes }) => includesContract(takes, one))),
+  );
   const parts = {
     name,
     agents,
-    inputs: distinct([...entering, ...inputs, ...sources.map(({ contract }) => contract).filter((one) => !has(offers, one))]),
+    inputs: distinct([
+      ...inferredInputs,
+      ...inputs,
+      ...sources.map(({ contract }) => contract).filter((one) => !includesContract(offers, one)),
+    ]),
     offers,
-    outputs: distinct([...leaving, ...outputs, ...sinks.map(({ contract }) => contract)]),
+    outputs: distinct([...inferredOutputs, ...outputs, ...sinks.map(({ contract }) => contract)]),
     sources: sources.map(copyTopic),
     sinks: sinks.map(copyTopic),
     timetables,
@@ -102,8 +110,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
     memoryOptions: () => toMemoryOptions(memory, embeddings), // a function, so that logging the definition prints no key
     hasBudget: shared.budget !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
-    open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
-    replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),
+    open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
+    replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
   };
   const problems = findDefinitionProblems(definition);
   if (problems.length > 0) throw new InvalidOptionError(`${owner}: ${problems.join('; ')}`);
@@ -170,7 +178,7 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
       problems.push(`the action ${type} has two different definitions`);
   for (const [i, { name, contract }] of timetables.entries()) {
     if (timetables.findIndex((one) => one.name === name) < i) problems.push(`two schedules are called ${name}: give each a name`);
-    if (!plans.some(({ takes }) => has(takes, contract)))
+    if (!plans.some(({ takes }) => includesContract(takes, contract)))
       problems.push(`${contract.type} is scheduled, but no agent receives it`);
   }
   for (const [i, { name }] of flags.entries())
@@ -178,7 +186,7 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
   return [...problems, ...findPlanProblems({ agents: plans, takes: inputs, says: outputs })];
 }
 
-function has(contracts: readonly Contract[], { type }: Contract): boolean {
+function includesContract(contracts: readonly Contract[], { type }: Contract): boolean {
   return contracts.some((one) => one.type === type);
 }
 

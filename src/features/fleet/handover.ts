@@ -17,7 +17,7 @@ export interface FleetInstance {
 }
 
 type Options = OpenFleetOptions & { readonly home: string };
-type Start = (definition: FleetDefinition, how: Options) => Promise<FleetInstance>;
+type Start = (definition: FleetDefinition, options: Options) => Promise<FleetInstance>;
 type Method = (...args: unknown[]) => unknown;
 
 /** Read-only methods, which are safe to call again if a handover has interrupted them. */
@@ -27,22 +27,22 @@ const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'd
 const SYNCHRONOUS = new Set(['gather']);
 
 /** The fleets that run in this process, by state directory and name. */
-const running = new Map<string, RunningSlot>();
+const running = new Map<string, ReloadableFleet>();
 const opening = new Map<string, Promise<unknown>>();
 
 /**
  * Opens a fleet, or hands over to the new definition if the fleet already runs in this process. Calls for one fleet are
  * serialized.
  */
-export function openOrHandOver(definition: FleetDefinition, how: Options, start: Start): Promise<RunningFleet> {
-  const key = `${how.home}\0${definition.name}`;
+export function openOrHandOver(definition: FleetDefinition, options: Options, start: Start): Promise<RunningFleet> {
+  const key = `${options.home}\0${definition.name}`;
   const open = async (): Promise<RunningFleet> => {
     const slot = running.get(key);
-    if (slot?.isSameNode(how) === true) {
-      if (slot.ended() === null) return slot.handOver(definition, how);
+    if (slot?.isSameNode(options) === true) {
+      if (slot.ended() === null) return slot.handOver(definition, options);
       await slot.ended();
     }
-    const opened: RunningSlot = new RunningSlot(await start(definition, how), definition, how, start, () => {
+    const opened: ReloadableFleet = new ReloadableFleet(await start(definition, options), definition, options, start, () => {
       if (running.get(key) === opened) running.delete(key);
     });
     running.set(key, opened);
@@ -55,7 +55,7 @@ export function openOrHandOver(definition: FleetDefinition, how: Options, start:
 }
 
 /** The successive instances of one fleet, behind one stable handle. */
-class RunningSlot {
+class ReloadableFleet {
   readonly handle: RunningFleet;
   readonly #start: Start;
   readonly #onClosed: () => void;
@@ -64,9 +64,9 @@ class RunningSlot {
   /** The handover in progress, if any. It never rejects. */
   #handover: Promise<unknown> | null = null;
 
-  constructor(instance: FleetInstance, definition: FleetDefinition, how: Options, start: Start, onClosed: () => void) {
+  constructor(instance: FleetInstance, definition: FleetDefinition, options: Options, start: Start, onClosed: () => void) {
     this.#instance = instance;
-    this.#opened = [definition, how];
+    this.#opened = [definition, options];
     this.#start = start;
     this.#onClosed = onClosed;
     this.handle = this.#newHandle();
@@ -80,7 +80,7 @@ class RunningSlot {
     return store === this.#opened[1].store && node === this.#opened[1].node;
   }
 
-  async handOver(definition: FleetDefinition, how: Options): Promise<RunningFleet> {
+  async handOver(definition: FleetDefinition, options: Options): Promise<RunningFleet> {
     if (definition === this.#opened[0])
       throw new StoreError(
         'busy',
@@ -89,7 +89,7 @@ class RunningSlot {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#handover = promise;
     try {
-      await this.#replace(definition, how);
+      await this.#replace(definition, options);
       return this.handle;
     } finally {
       this.#handover = null;
@@ -101,11 +101,11 @@ class RunningSlot {
    * Drains the current instance and starts the new definition. If the new definition fails to open, the old definition is started
    * again and the error is rethrown.
    */
-  async #replace(definition: FleetDefinition, how: Options): Promise<void> {
+  async #replace(definition: FleetDefinition, options: Options): Promise<void> {
     await this.#instance.fleet.drain();
     try {
-      this.#instance = await this.#start(definition, how);
-      this.#opened = [definition, how];
+      this.#instance = await this.#start(definition, options);
+      this.#opened = [definition, options];
     } catch (error) {
       this.#instance = await this.#start(...this.#opened).catch((cause: unknown) => {
         const what = `the fleet ${definition.name} has stopped: its new code did not open (${errorMessage(error)}), nor did the old`;
@@ -117,9 +117,9 @@ class RunningSlot {
 
   #newHandle(): RunningFleet {
     const { fleet } = this.#instance;
-    const end = async <T>(how: (one: RunningFleet) => Promise<T>): Promise<T> => {
+    const shutDown = async <T>(options: (one: RunningFleet) => Promise<T>): Promise<T> => {
       try {
-        return await this.#use(how);
+        return await this.#use(options);
       } finally {
         if (this.ended() !== null) this.#onClosed();
       }
@@ -131,8 +131,8 @@ class RunningSlot {
       call: (...args: unknown[]) => this.#call(args),
       stream: (id: string, options?: StreamOptions) => this.#stream(id, options),
       subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
-      drain: (...args: Parameters<RunningFleet['drain']>) => end((one) => one.drain(...args)),
-      close: () => end((one) => one.close()),
+      drain: (...args: Parameters<RunningFleet['drain']>) => shutDown((one) => one.drain(...args)),
+      close: () => shutDown((one) => one.close()),
       host: fleet.host,
     };
     return Object.defineProperty(handle, 'host', { get: () => this.#instance.fleet.host }) as RunningFleet;
@@ -173,8 +173,8 @@ class RunningSlot {
     // Hot reloads are likely only in development and under Next.js. Elsewhere, use the instance's own `call`, which is faster
     // than `send` plus `result` but does not expose the message id that is needed to resume after a handover.
     if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
-      const how = args[2];
-      const hasKey = typeof how === 'string' || (getField(how, 'key') ?? getField(how, 'id')) !== undefined;
+      const options = args[2];
+      const hasKey = typeof options === 'string' || (getField(options, 'key') ?? getField(options, 'id')) !== undefined;
       return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isInputRejected);
     }
     const { id } = await this.#use((one) => invoke<{ readonly id: string }>(one, 'send', args), isInputRejected);

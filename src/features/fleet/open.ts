@@ -35,20 +35,20 @@ async function startInstance(
   how: OpenFleetOptions & { readonly home: string },
 ): Promise<FleetInstance> {
   const [{ name }, { home }] = [definition, how];
-  const report = guarded(`onEvent of fleet ${name}`, how.onEvent);
+  const emitEvent = guarded(`onEvent of fleet ${name}`, how.onEvent);
   const stopping = new AbortController();
   setMaxListeners(0, stopping.signal);
   const telemetry = new Metrics();
   const onFailed = ({ message: detail }: Error): void => {
-    if (report === undefined) process.emitWarning(detail, 'SkeinWarning');
-    else report({ kind: 'crashed', detail });
+    if (emitEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
+    else emitEvent({ kind: 'crashed', detail });
     close().catch(() => {}); // the original failure is already reported
   };
-  const context = { definition, how, report, telemetry, stopping, onFailed };
+  const context = { definition, how, report: emitEvent, telemetry, stopping, onFailed };
   const backend = await (how.store === undefined
     ? embeddedBackend(context)
     : (await import('./cluster/open.ts')).clusterBackend(context, how.store));
-  const mesh = new MeshService({ ...backend.mesh, definition, home, telemetry, onEvent: report });
+  const mesh = new MeshService({ ...backend.mesh, definition, home, telemetry, onEvent: emitEvent });
 
   let closing: Promise<void> | null = null;
   let isEnding = false;
@@ -80,11 +80,11 @@ async function startInstance(
         const { timeoutMs = DRAIN_MS } = options;
         if (closing !== null) return closing.then(() => ({ unfinished: 0 }));
         isEnding = true;
-        const acted = mesh.drain(timeoutMs);
+        const meshDrained = mesh.drain(timeoutMs);
         try {
           return await started.drain(timeoutMs);
         } finally {
-          await acted;
+          await meshDrained;
           await close();
         }
       },

@@ -95,14 +95,14 @@ export class FlowActivities {
   /** The state of each agent's canary, by agent name. */
   readonly #releases = new Map<string, Release>();
   /** By item key: the number of the run that was recorded as running when the actor was loaded. */
-  readonly #inherited = new Map<string, number | undefined>();
+  readonly #runsAtLoad = new Map<string, number | undefined>();
   /** By item key: the callback that receives new entries of the item's step log. */
   readonly #listeners = new HighChurnMap<string, Listener>();
   /** The keys of the running items that were cancelled. */
   readonly #cancelled = new Set<string>();
   readonly #closers: (() => Promise<void>)[] = [];
   /** By item key, oldest first: suspended handlers that stay in memory because their long step log would be slow to replay. */
-  readonly #kept = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
+  readonly #suspendedInMemory = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
   /**
    * By item key: step results that the store has not confirmed. A step whose commit failed is stored again instead of run again.
    */
@@ -112,7 +112,7 @@ export class FlowActivities {
   readonly #writers: StreamWriters;
   /** By item key: the newest run. An older run that has outlived a reload or its timeout may still be executing beside it. */
   readonly #newest = new HighChurnMap<string, { isNewest: boolean }>();
-  #loads = 0;
+  #loadCount = 0;
   #isolatesUntil = 0;
   #batch: Batch | null = null;
 
@@ -154,26 +154,26 @@ export class FlowActivities {
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
-      this.#loads += 1;
-      this.#inherited.clear();
-      this.#kept.clear();
+      this.#loadCount += 1;
+      this.#runsAtLoad.clear();
+      this.#suspendedInMemory.clear();
     }
     this.#discardDropped(writes, loaded);
     for (const { room, table, key, value } of writes) {
       if (room !== FLOW_ACTOR) continue;
       if (value === null) {
         if (table !== ITEM_TABLE) continue;
-        for (const map of [this.#kept, this.#unstored, this.#storeRejections]) map.delete(key);
+        for (const map of [this.#suspendedInMemory, this.#unstored, this.#storeRejections]) map.delete(key);
         this.#writers.close(key);
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
-        (this.#kept.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
+        (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
       } else if (table === 'release') this.#releases.set(key, JSON.parse(value) as Release);
       else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
         this.#cancelled.add(key);
       else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
         const { running, run } = JSON.parse(value) as ItemRecord;
-        if (running) this.#inherited.set(key, run);
+        if (running) this.#runsAtLoad.set(key, run);
       }
     }
   }
@@ -204,21 +204,21 @@ export class FlowActivities {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself, but only the actor may decide to call the handler again. So report a
       // run that was started before the load as interrupted.
-      if (payload.run === undefined || this.#inherited.get(key) === payload.run) return { interrupted: true };
+      if (payload.run === undefined || this.#runsAtLoad.get(key) === payload.run) return { interrupted: true };
       if (this.#isHeld?.() === false) return { interrupted: true };
-      this.#inherited.delete(key);
+      this.#runsAtLoad.delete(key);
       const release = this.#releases.get(plan.name);
       if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
-      const refusals = this.#storeRejections.get(key);
-      if (refusals !== undefined && refusals.length >= STORE_REJECTIONS_MAX) throw storeRejectionError(refusals.at(-1)!);
-      const kept = this.#kept.get(key);
+      const rejections = this.#storeRejections.get(key);
+      if (rejections !== undefined && rejections.length >= STORE_REJECTIONS_MAX) throw storeRejectionError(rejections.at(-1)!);
+      const kept = this.#suspendedInMemory.get(key);
       let listener = kept?.listener;
       if (listener !== undefined) this.#listeners.set(key, listener);
-      this.#kept.delete(key);
+      this.#suspendedInMemory.delete(key);
       const { traceSource } = this.#port;
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
-      const [loads, thisRun] = [this.#loads, { isNewest: true }];
+      const [loads, thisRun] = [this.#loadCount, { isNewest: true }];
       const earlier = this.#newest.get(key);
       if (earlier !== undefined) earlier.isNewest = false;
       this.#newest.set(key, thisRun);
@@ -226,9 +226,9 @@ export class FlowActivities {
         request: async (request, chars) => {
           const report = { key, run: payload.run!, ...request };
           await this.#send(trace?.packed === undefined ? report : { ...report, trace: trace.packed }, chars);
-          if (this.#loads !== loads) throw new Error('the host has reloaded since the handler started');
+          if (this.#loadCount !== loads) throw new Error('the host has reloaded since the handler started');
         },
-        isHeld: () => this.#loads === loads && this.#isHeld?.() !== false,
+        isHeld: () => this.#loadCount === loads && this.#isHeld?.() !== false,
         defer: (callback) => this.#port.defer(callback),
         follow: (receive) => {
           listener = inOrder(receive);
@@ -247,7 +247,7 @@ export class FlowActivities {
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
         unstored: this.#unstoredResults(key),
         suspended: kept?.handler,
-        keep: (handler) => this.#keep(key, handler, listener!),
+        keep: (handler) => this.#keepInMemory(key, handler, listener!),
         ...services,
       };
       const start = (): Promise<RunOutcome> =>
@@ -271,10 +271,11 @@ export class FlowActivities {
     };
   }
 
-  #keep(key: string, handler: SuspendedRun, listener: Listener): void {
-    if (this.#inherited.has(key)) return; // the handler has missed log entries during a reload
-    this.#kept.set(key, { handler, listener });
-    if (this.#kept.size > KEPT_HANDLERS_MAX) this.#kept.delete(this.#kept.keys().next().value!);
+  #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {
+    if (this.#runsAtLoad.has(key)) return; // the handler has missed log entries during a reload
+    this.#suspendedInMemory.set(key, { handler, listener });
+    if (this.#suspendedInMemory.size > KEPT_HANDLERS_MAX)
+      this.#suspendedInMemory.delete(this.#suspendedInMemory.keys().next().value!);
   }
 
   #unstoredResults(item: string): FlowServices['unstored'] {
@@ -292,19 +293,19 @@ export class FlowActivities {
    */
   #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
     const isDeadLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ACTOR;
-    let gone: string[];
+    let droppedLetters: string[];
     if (loaded) {
       const letters = new Set(writes.filter(isDeadLetter).map(({ key }) => key));
       const retained = writes.filter(({ room, table }) => room === FLOW_ACTOR && table === RETAINED_TABLE);
-      gone = retained
+      droppedLetters = retained
         .flatMap(({ value }) => (JSON.parse(value!) as Retained).letter ?? [])
         .filter((id) => !letters.has(`own/${id}`));
     } else
-      gone = writes
+      droppedLetters = writes
         .filter((write) => write.value === null && isDeadLetter(write))
         .map(({ key }) => key.slice(key.indexOf('/') + 1));
     // A failure can be ignored, because the next load finds these dead letters again.
-    for (const letter of gone) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
+    for (const letter of droppedLetters) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
   }
 
   async #readLog(item: string, listener: Listener): Promise<void> {

@@ -140,10 +140,11 @@ export class FlowGate implements Gate {
     const data = (): Json => (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
     const receiver = names.agent(agent);
     const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
-    const isLoaded = referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
+    const needsPayload =
+      referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
     const start: PolicyAction = {
       ...action,
-      ...(isLoaded ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } } : {}),
+      ...(needsPayload ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } } : {}),
       ...(names.fleet === null ? {} : { names: { principal: receiver, resource: receiver } }),
     };
     const first = active.decide(start);
@@ -158,8 +159,8 @@ export class FlowGate implements Gate {
       const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
       return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
     }
-    const isOther = approval.decision.hash !== messageHash(names.address, message);
-    const problem = isOther ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
+    const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
+    const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
     if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };
     return first.verdict === 'trim' ? first : { verdict: 'allow', id, policy, reason: 'approved' };
   }
@@ -170,8 +171,8 @@ export class FlowGate implements Gate {
    */
   #decideGatedMessage(action: Action): Decision {
     const { active, names, outputs, load } = this.#options;
-    const isStored = referencedBlob(action.input) !== null;
-    const input = isStored ? load(action.input as Json) : (action.input as Json);
+    const isInBlob = referencedBlob(action.input) !== null;
+    const input = isInBlob ? load(action.input as Json) : (action.input as Json);
     const sender = names.sender(action.principal, action.subject);
     const first = active.decide({
       ...action,
@@ -184,7 +185,7 @@ export class FlowGate implements Gate {
       outputs.has(action.name) ? this.#decideDelivery(action, action.name, sender, names.outside, data) : [],
     );
     const { id, policy, reason } = decision;
-    if (first.verdict === 'trim' && isStored) return { verdict: 'deny', id, policy, reason: first.reason };
+    if (first.verdict === 'trim' && isInBlob) return { verdict: 'deny', id, policy, reason: first.reason };
     if (decision.verdict !== 'ask') return decision;
     return first.verdict === 'trim'
       ? { ...first, id: id + HELD_SUFFIX }

@@ -42,9 +42,9 @@ export class BranchInputs {
   readonly #log: StepLog;
   readonly #salt: string;
   /** The operations that earlier runs announced, and that this run has not started yet. */
-  readonly #unclaimed = new Set<LoggedOperation>();
+  readonly #notRestarted = new Set<LoggedOperation>();
   /** By hash: the operation that used the value in earlier runs, or null if several branches did. */
-  readonly #holders = new Map<string, LoggedOperation | null>();
+  readonly #previousUsers = new Map<string, LoggedOperation | null>();
   /**
    * By hash of a value: `#lost` has the operation that used it in earlier runs but not now, and `#gained` the operation that uses
    * it now but did not before.
@@ -69,10 +69,10 @@ export class BranchInputs {
     this.#log = log;
     this.#salt = salt;
     for (const logged of log.operations.values()) {
-      if (logged.inputs !== undefined) this.#unclaimed.add(logged);
+      if (logged.inputs !== undefined) this.#notRestarted.add(logged);
       for (const hash of logged.inputs ?? []) {
-        const [holder, variable] = [this.#holders.get(hash), variableKey(logged, hash)];
-        this.#holders.set(hash, holder === undefined || holder?.branch === logged.branch ? logged : null);
+        const [previousUser, variable] = [this.#previousUsers.get(hash), variableKey(logged, hash)];
+        this.#previousUsers.set(hash, previousUser === undefined || previousUser?.branch === logged.branch ? logged : null);
         if (this.#missing.get(variable)?.push(hash) === undefined) this.#missing.set(variable, [hash]);
       }
     }
@@ -80,7 +80,7 @@ export class BranchInputs {
 
   /** Whether later operations may still reveal a swap. */
   get isIncomplete(): boolean {
-    return this.#unclaimed.size + this.#moved.size > 0;
+    return this.#notRestarted.size + this.#moved.size > 0;
   }
 
   /**
@@ -90,7 +90,7 @@ export class BranchInputs {
   check(started: StartedOperation, subject: unknown): Swap | null {
     const logged = this.#log.operations.get(started.at);
     const stored = logged?.branch === started.branch ? logged?.inputs : undefined;
-    if (logged !== undefined) this.#unclaimed.delete(logged);
+    if (logged !== undefined) this.#notRestarted.delete(logged);
     const names = new Map<string, string>();
     const captured = usedValues(subject);
     for (const [name, value] of captured.values) {
@@ -110,7 +110,7 @@ export class BranchInputs {
     // Find the values that this operation has taken over from earlier runs. If it has no stored inputs, count only values that a
     // single branch used, since a value that several branches used is not a work item.
     const gained = [...names.keys()].filter((hash) =>
-      stored === undefined ? this.#holders.get(hash) != null : this.#holders.has(hash) && !stored.includes(hash),
+      stored === undefined ? this.#previousUsers.get(hash) != null : this.#previousUsers.has(hash) && !stored.includes(hash),
     );
     for (const hash of lost) this.#lost.set(hash, use);
     for (const hash of gained) this.#gained.set(hash, use);
@@ -130,10 +130,10 @@ export class BranchInputs {
     }
     const furthest = this.#furthest.get(started.name) ?? at;
     this.#furthest.set(started.name, Math.max(furthest, at));
-    const isOwn = (hash: string): boolean => this.#seen.get(hash) === branch && this.#holders.get(hash) != null;
+    const isUniqueToBranch = (hash: string): boolean => this.#seen.get(hash) === branch && this.#previousUsers.get(hash) != null;
     // Report `hidden` if the operation starts out of order, has unreadable values, and has no stored value that is unique to its
     // branch.
-    return furthest > at && captured.isPartial && stored?.some(isOwn) === false ? 'hidden' : null;
+    return furthest > at && captured.isPartial && stored?.some(isUniqueToBranch) === false ? 'hidden' : null;
   }
 
   /**
@@ -141,16 +141,16 @@ export class BranchInputs {
    * it appears to be doing the work of one of those, in a different branch.
    */
   checkUnclaimed({ at, branch, name, inputs = [] }: StartedOperation): Swap | null {
-    if (this.#unclaimed.size === 0) return null;
+    if (this.#notRestarted.size === 0) return null;
     for (const variable of this.#moved.values()) return { variable };
     for (const [hash, { started, names }] of this.#gained) {
-      const holder = this.#holders.get(hash);
-      if (started.at === at && holder != null && holder.branch !== branch && this.#unclaimed.has(holder))
+      const previousUser = this.#previousUsers.get(hash);
+      if (started.at === at && previousUser != null && previousUser.branch !== branch && this.#notRestarted.has(previousUser))
         return { variable: names.get(hash)! };
     }
     const isAlike = (other: LoggedOperation): boolean =>
       other.name === name && other.branch !== branch && other.inputs!.every((hash) => inputs.includes(hash));
-    return this.#partial.has(at) && [...this.#unclaimed].some(isAlike) ? 'hidden' : null;
+    return this.#partial.has(at) && [...this.#notRestarted].some(isAlike) ? 'hidden' : null;
   }
 
   #hash(name: string, value: unknown): string {

@@ -51,7 +51,7 @@ export function capturedValues(
   const variables = new Map<string, unknown>();
   const found = Array.from(bound, (value, index): [string, unknown] => [`argument ${index + 1}`, value]);
   if (receiver !== undefined) found.push(['this', receiver]);
-  const whole = new Set([...found.map(([name]) => name), ...Array.from(text.matchAll(WHOLE), ([, name]) => name)]);
+  const usedAsWhole = new Set([...found.map(([name]) => name), ...Array.from(text.matchAll(WHOLE), ([, name]) => name)]);
   const searched = Array.from(scopes).filter(({ description }) => !description.startsWith('Global'));
   for (const name of identifiers) {
     try {
@@ -67,18 +67,18 @@ export function capturedValues(
   }
   for (const [, name, key] of text.matchAll(LOOKUP))
     if (variables.has(key!)) found.push([`${name}[${key}]`, readEntry(variables.get(name!), variables.get(key!))]);
-  const named = found.flatMap(([name, value]) => readFields(name, value, identifiers));
-  const others = found.flatMap(([name, value]) => (whole.has(name) ? readFields(name, value, null) : []));
+  const mentionedFields = found.flatMap(([name, value]) => readFields(name, value, identifiers));
+  const otherFields = found.flatMap(([name, value]) => (usedAsWhole.has(name) ? readFields(name, value, null) : []));
   const { values } = captured;
   const add = (list: readonly [string, unknown][]): void => {
     for (const [name, value] of list)
       if (typeof value !== 'function' && values.size < VALUES_MAX) values.set([...path, name].join('.'), value);
   };
-  add([...found, ...named]);
+  add([...found, ...mentionedFields]);
   for (const [name, value] of found)
     if (typeof value === 'function' && path.length < NESTING_MAX && values.size < VALUES_MAX)
       capturedValues(value, captured, [...path, name]);
-  add(others);
+  add(otherFields);
   // `this` is unreadable in the step's own function, and in captured functions without a prototype, such as arrow functions.
   captured.isPartial ||= identifiers.has('this') && (path.length === 0 || !('prototype' in fn));
   return captured;

@@ -200,9 +200,9 @@ export class FlowClient {
       const id = this.#port.newId();
       const { last, stop } = this.#watch(id);
       try {
-        const { id: first } = await this.#send(contract, data, keyOrOptions, id, null);
-        const record = first === id ? await last : null;
-        return await (record === null ? this.result(first) : this.#loadResult(id, record));
+        const { id: firstId } = await this.#send(contract, data, keyOrOptions, id, null);
+        const record = firstId === id ? await last : null;
+        return await (record === null ? this.result(firstId) : this.#loadResult(id, record));
       } finally {
         stop();
       }
@@ -456,13 +456,13 @@ export class FlowClient {
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
     // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
     // for an existing message with that id.
-    const known = options?.name === undefined ? null : readParts(this.#port, id);
-    known?.catch(noop);
+    const existingParts = options?.name === undefined ? null : readParts(this.#port, id);
+    existingParts?.catch(noop);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
-    const isPlain = staysInline(value, contract) && this.#sends.isIdle && known === null;
+    const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && existingParts === null;
     const prepare = (): Promise<[Json, MessagePart[] | null]> =>
-      Promise.all([storePayload(this.#port.blobs, value, type, contract), known]);
-    const [stored, parts] = isPlain ? [value, null] : await this.#sends.add(prepare);
+      Promise.all([storePayload(this.#port.blobs, value, type, contract), existingParts]);
+    const [stored, parts] = canSendAtOnce ? [value, null] : await this.#sends.add(prepare);
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closingError();
@@ -474,9 +474,9 @@ export class FlowClient {
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
-    const first = receiptAnswer(answer) as Id;
-    if ((first === id && known === null) || !isReceiptForOther(answer, type, stored)) return { id: first };
-    return { id: first, conflict: true };
+    const firstId = receiptAnswer(answer) as Id;
+    if ((firstId === id && existingParts === null) || !isReceiptForOther(answer, type, stored)) return { id: firstId };
+    return { id: firstId, conflict: true };
   }
 
   /**

@@ -118,11 +118,11 @@ export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
 export function describeFlow(options: FlowDefinition & FlowInternals, address: string): FlowDescription {
   const { name, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onEvent } = options;
   const owner = `flow ${name}`;
-  const own = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
-  checkOptions<FlowDefinition>(owner, Object.fromEntries(own), DEFINITION_RULES);
-  const acting = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
-  if (acting !== undefined)
-    throw new InvalidOptionError(`${owner}: the agent ${acting.plan.name} has actions, which need fleet()`);
+  const ownOptions = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
+  checkOptions<FlowDefinition>(owner, Object.fromEntries(ownOptions), DEFINITION_RULES);
+  const agentWithActions = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
+  if (agentWithActions !== undefined)
+    throw new InvalidOptionError(`${owner}: the agent ${agentWithActions.plan.name} has actions, which need fleet()`);
   const shard = fleet === undefined ? options.agents.find(({ plan }) => plan.isShard === true) : undefined;
   if (shard !== undefined) throw new InvalidOptionError(`${owner}: ${shard.plan.name} is a shard, which needs fleet()`);
   const takes = eitherName(owner, options, 'inputs', 'takes');
@@ -241,8 +241,8 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
     // Add a halt scope for this agent of this flow, so that a halt of `agent:<flow>/<agent>` stops it. Skip it if the name is no
     // valid scope, or the agent already has `SCOPES_MAX` scopes.
-    const own = `agent/${fleet}:${plan.name}`;
-    const scopes = isHaltScope(own) && plan.scopes.length < SCOPES_MAX ? [own, ...plan.scopes] : plan.scopes;
+    const ownScope = `agent/${fleet}:${plan.name}`;
+    const scopes = isHaltScope(ownScope) && plan.scopes.length < SCOPES_MAX ? [ownScope, ...plan.scopes] : plan.scopes;
     return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
   });
   // Outputs that need approval wait in the queue of this system agent. Its handler is empty, and the actor publishes an output

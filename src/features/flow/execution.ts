@@ -112,9 +112,9 @@ export class Execution {
   readonly #holdBackTimers = new Map<keyof typeof HOLD_BACK_MS, (() => void) | null>();
   /** The open operations that only their name identifies. */
   readonly #unlabelled = new Set<StartedOperation>();
-  #open = 0;
+  #openCount = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
-  #busy = 0;
+  #busyCount = 0;
   #pendingRequests = 0;
   #isDelivering = false;
   #isTickPending = false;
@@ -138,7 +138,7 @@ export class Execution {
    * continuing.
    */
   get canRestart(): boolean {
-    return this.#options.canSuspend && this.#busy === 0;
+    return this.#options.canSuspend && this.#busyCount === 0;
   }
 
   get hasPaused(): boolean {
@@ -211,13 +211,13 @@ export class Execution {
    */
   replay(handler: () => unknown, onCaughtUp: () => void): Promise<RunEnd | null> {
     return new Promise((resolve) => {
-      const end = (how: RunEnd | null): void => {
+      const end = (runEnd: RunEnd | null): void => {
         if (this.#replay!.isOver) return;
         this.#replay!.isOver = true;
         this.#awaited.clear();
         this.#lastFailures = [];
         onCaughtUp();
-        resolve(how);
+        resolve(runEnd);
       };
       this.#replay = { onCaughtUp, done: () => end(null), isOver: false };
       void skeinHandlerRoot(
@@ -280,11 +280,11 @@ export class Execution {
     };
     // Assign through a variable: V8 allocates a function literal that is assigned directly to a property in the old generation,
     // where it would keep the whole run alive.
-    const onAwait = (): void => this.#await(started);
+    const onAwait = (): void => this.#noteAwaited(started);
     if (promise instanceof WaitPromise) promise.onAwait = onAwait;
     if (isReplayed && this.#replay!.isOver) return started;
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
-    this.#open += 1;
+    this.#openCount += 1;
     if (this.#signal.aborted) this.#abort();
     if (this.#link.isHeld?.() === false) this.#endAsLost(new Error('the host has reloaded, or its lease has ended'));
     if (this.#end !== null) {
@@ -302,7 +302,7 @@ export class Execution {
     }
     if (logged !== undefined) this.#restartHoldBackTimer();
     if (logged === undefined || logged.state === 'void') this.#begin(started);
-    else if (logged.kind !== kind || logged.name !== name) this.#mismatch(logged, `starts ${describeOperation(started)}`);
+    else if (logged.kind !== kind || logged.name !== name) this.#failOnMismatch(logged, `starts ${describeOperation(started)}`);
     else if (logged.state === 'dormant') this.#makeDormant(started);
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
     if (logged !== undefined || isReplayed) this.#scheduleTick();
@@ -312,10 +312,10 @@ export class Execution {
   /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
   hold<T>(promise: Promise<T>): Promise<T> {
     const release = (): void => {
-      this.#busy -= 1;
-      this.#changed();
+      this.#busyCount -= 1;
+      this.#finishIfIdle();
     };
-    this.#busy += 1;
+    this.#busyCount += 1;
     promise.then(release, release);
     return promise;
   }
@@ -324,7 +324,7 @@ export class Execution {
   send(request: StepRequest, chars = 0): Promise<boolean> {
     const answered = (isDurable: boolean): boolean => {
       this.#pendingRequests -= 1;
-      this.#changed();
+      this.#finishIfIdle();
       return isDurable;
     };
     this.#pendingRequests += 1;
@@ -416,8 +416,8 @@ export class Execution {
     }
     const restarts = kind === 'signal' ? this.#signals.reclaimSpares(started.name) : null;
     const logged = this.log.operations.get(at);
-    const own = logged?.kind === kind && logged.name === started.name ? logged : undefined;
-    const begin = (): Promise<void> => started.begin(operationIdentity(started), own);
+    const loggedBefore = logged?.kind === kind && logged.name === started.name ? logged : undefined;
+    const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
     started.inputs = undefined;
     if (inputs !== undefined) {
       const announced = this.send({ do: 'announce', ...operationIdentity(started), inputs });
@@ -468,12 +468,12 @@ export class Execution {
   #checkAllStarted(): boolean {
     for (let at = this.#order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
-      if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#mismatch(logged, 'returns');
+      if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#failOnMismatch(logged, 'returns');
     }
     return this.#end === null;
   }
 
-  #mismatch(stored: Operation, instead: string): void {
+  #failOnMismatch(stored: Operation, instead: string): void {
     const error = new NonDeterminismError(
       `NonDeterminismError: operation ${(stored.at % COMPENSATIONS) + 1} of this message was stored as ${describeOperation(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
     );
@@ -486,22 +486,22 @@ export class Execution {
    */
   readonly #abort = (): void => {
     this.#signals.graph.setRecording(false);
-    if (this.#open === 0 || this.#end !== null) return;
+    if (this.#openCount === 0 || this.#end !== null) return;
     this.#lastFailures = [];
     this.#stop({ is: 'threw', error: this.#signal.reason });
   };
 
   readonly #endAsLost = (error: unknown): void => {
     if (this.#end?.is !== 'threw') this.#end = { is: 'lost', error };
-    this.#changed();
+    this.#finishIfIdle();
   };
 
   #stop(end: RunEnd): void {
     this.#end ??= end;
-    this.#changed();
+    this.#finishIfIdle();
   }
 
-  #await(started: StartedOperation): void {
+  #noteAwaited(started: StartedOperation): void {
     if (started.state === 'ended' || this.#replay?.isOver === true) return;
     if (this.#end !== null) return void (this.isSpoiled = true);
     started.awaitedAt ??= this.deliveries;
@@ -513,11 +513,11 @@ export class Execution {
   /**
    * Call after any change of state. If the run has ended and nothing is pending, this resolves the promise of `run` or `resume`.
    */
-  #changed(): void {
+  #finishIfIdle(): void {
     const [end, finish] = [this.#end, this.#finish];
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
-    if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
+    if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0)) return;
     if (end.is === 'threw' && this.#reportFailures()) return;
     this.#finish = null;
     this.isSpoiled ||= this.#signals.needsReplay;
@@ -574,7 +574,11 @@ export class Execution {
       if (started.kind === 'step') this.#awaited.delete(started);
       this.#begin(started);
     }
-    if (!this.#options.canSuspend || this.#awaited.size === 0 || this.#busy + this.#pendingRequests + this.#heldBack.length > 0)
+    if (
+      !this.#options.canSuspend ||
+      this.#awaited.size === 0 ||
+      this.#busyCount + this.#pendingRequests + this.#heldBack.length > 0
+    )
       return;
     const waiting: Operation[] = [];
     for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
@@ -585,7 +589,7 @@ export class Execution {
   #checkReplay(): void {
     for (const at of this.log.undelivered.keys()) if (at < COMPENSATIONS) return;
     this.#replay!.onCaughtUp();
-    if (this.#open > 0 && this.#busy === 0) this.#replay!.done();
+    if (this.#openCount > 0 && this.#busyCount === 0) this.#replay!.done();
   }
 
   /** Delivers the next result. Returns whether the handler has received one, or one is about to be delivered. */
@@ -607,20 +611,20 @@ export class Execution {
    * again.
    */
   #deliver(started: StartedOperation, entry: EndedEntry): void {
-    const settle = (how: StartedOperation['resolve'], value: unknown): void => {
+    const settle = (resolveOrReject: StartedOperation['resolve'], value: unknown): void => {
       this.#isDelivering = false;
       if (this.#end !== null) return;
       this.#awaited.delete(started);
       this.#scheduleTick();
-      if (started.kind === 'signal' && !this.#signals.accept(started, how === started.resolve ? entry : null)) return;
+      if (started.kind === 'signal' && !this.#signals.accept(started, resolveOrReject === started.resolve ? entry : null)) return;
       started.state = 'ended';
       this.lastEnded = started.at;
-      this.#open -= 1;
+      this.#openCount -= 1;
       this.#unlabelled.delete(started);
       this.#order.beginTurn();
       this.#signals.graph.results = this.deliveries += 1;
       if (entry.error !== undefined) this.#lastFailures.push(entry);
-      how(value);
+      resolveOrReject(value);
     };
     const fail = (error: unknown): void => {
       if (entry.error !== undefined) return settle(started.reject, error);

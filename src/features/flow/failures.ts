@@ -50,10 +50,10 @@ export class DeadlockError extends SkeinError {
 }
 
 /** Errors that were marked as final, because another attempt would fail in the same way. */
-const final = new WeakSet<object>();
+const finalErrors = new WeakSet<object>();
 
 export function asFinal<E extends Error>(error: E): E {
-  final.add(error);
+  finalErrors.add(error);
   return error;
 }
 
@@ -62,7 +62,9 @@ export function isFinal(thrown: unknown): boolean {
   try {
     const { code } = thrown as { readonly code?: unknown };
     if (FINAL_CODES.has(code)) return true;
-    return final.has(thrown) || thrown instanceof NonRetryableError || (thrown instanceof ActivityError && !thrown.retryable);
+    return (
+      finalErrors.has(thrown) || thrown instanceof NonRetryableError || (thrown instanceof ActivityError && !thrown.retryable)
+    );
   } catch {
     return false;
   }
@@ -86,20 +88,24 @@ export function isStorageFailure(thrown: unknown): boolean {
 
 /** Converts what a step or a handler threw into its stored form. `causes` limits how many nested `cause` errors are kept. */
 export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
-  const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = { kind: 'step', message: clip(errorMessage(thrown)) };
+  const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = {
+    kind: 'step',
+    message: truncate(errorMessage(thrown)),
+  };
   const fields: Record<string, Json> = (stored.fields = {});
   if (isFinal(thrown)) stored.isFinal = true;
   try {
     if (!(thrown instanceof Error || types.isNativeError(thrown))) return stored;
     for (const [name, value] of [['name', thrown.name] as const, ...Object.entries(thrown).slice(0, FIELDS_MAX)]) {
-      const isShort = typeof value === 'string' && value.length <= FIELD_CHARS_MAX;
+      const isShortString = typeof value === 'string' && value.length <= FIELD_CHARS_MAX;
       if (name === 'message' || name === 'stack' || name.length > FIELD_CHARS_MAX) continue;
-      if (isShort || typeof value === 'boolean' || Number.isFinite(value)) setField(fields, name, value);
+      if (isShortString || typeof value === 'boolean' || Number.isFinite(value)) setField(fields, name, value);
     }
-    const className = copiedClasses.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
+    const className = originalClassNames.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
     if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
     // The stack starts with the error message. Shorten the message first, or a long message would leave no room for the frames.
-    if (typeof thrown.stack === 'string') stored.stack = clip(thrown.stack.replace(thrown.message, (text) => clip(text, 1000)));
+    if (typeof thrown.stack === 'string')
+      stored.stack = truncate(thrown.stack.replace(thrown.message, (text) => truncate(text, 1000)));
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
     if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
     const waitMs = requestedWaitMs(thrown) ?? stored.cause?.retryAfterMs;
@@ -111,7 +117,7 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
 }
 
 /** The original class name of each error that `errorFrom` has rebuilt. */
-const copiedClasses = new WeakMap<object, string>();
+const originalClassNames = new WeakMap<object, string>();
 
 /**
  * Rebuilds a stored error. The result is the same each time the handler is replayed, so that a handler which inspects it takes
@@ -131,7 +137,7 @@ export function errorFrom(stored: StoredError): Error {
   for (const [name, value] of Object.entries(copied))
     if (name !== 'name' || value !== error.name) setField(error as unknown as Record<string, unknown>, name, value);
   if (stack !== undefined) error.stack = stack;
-  if (className !== undefined) copiedClasses.set(error, className);
+  if (className !== undefined) originalClassNames.set(error, className);
   return wasFinal === true ? asFinal(error) : error;
 }
 
@@ -152,6 +158,6 @@ function requestedWaitMs(error: object): number | undefined {
   return retryAfterMs({ 'retry-after-ms': read('retry-after-ms'), 'retry-after': read('retry-after') }) ?? undefined;
 }
 
-function clip(text: string, chars = MESSAGE_CHARS_MAX): string {
+function truncate(text: string, chars = MESSAGE_CHARS_MAX): string {
   return text.length <= chars ? text : `${text.slice(0, chars - 1)}…`;
 }

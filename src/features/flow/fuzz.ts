@@ -66,8 +66,8 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
   const samples = agent.plan.takes.map(
     (contract) => [contract, sampleDocuments(contract.schema, SAMPLES).filter(contract.check) as readonly Json[]] as const,
   );
-  const known = samples.filter(([, documents]) => documents.length > 0);
-  if (known.length === 0)
+  const usableSamples = samples.filter(([, documents]) => documents.length > 0);
+  if (usableSamples.length === 0)
     throw new InvalidOptionError(
       `fuzzAgent: no valid input for agent ${agent.plan.name} can be generated from the JSON Schema of its contracts`,
     );
@@ -78,15 +78,15 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
     const sequence = Array.from(
       { length: Math.min(1 + random.below(SEQUENCE_LENGTH_MAX), messages - done) },
       (_, n): FlowMessage => {
-        const [contract, documents] = known[random.below(known.length)]!;
+        const [contract, documents] = usableSamples[random.below(usableSamples.length)]!;
         const id = ids.next();
-        const about = { source: 'host:flow/fuzz', correlation: id, causation: null, approvals: [] };
+        const metadata = { source: 'host:flow/fuzz', correlation: id, causation: null, approvals: [] };
         return {
           id,
           type: contract.type,
           data: mixDocuments(contract, documents, random),
           time: START_TIME_MS + n * 1000,
-          ...about,
+          ...metadata,
         };
       },
     );
@@ -96,8 +96,8 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
     if (what === null) continue;
     const before = found.get(what);
     // oxlint-disable-next-line no-await-in-loop -- only the first time
-    const fewest = before?.messages ?? (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
-    found.set(what, { what, messages: fewest, times: (before?.times ?? 0) + 1 });
+    const shrunkMessages = before?.messages ?? (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
+    found.set(what, { what, messages: shrunkMessages, times: (before?.times ?? 0) + 1 });
   }
   return { agent: agent.plan.name, messages: done, findings: [...found.values()] };
 }
@@ -155,13 +155,13 @@ async function runSequence(
 }
 
 /** Shrinks a sequence by removing each message without which the problem still occurs. */
-async function shrink(agent: Agent, sequence: MessageSequence, what: string): Promise<MessageSequence> {
-  let left = sequence;
-  for (let at = 0; at < left.length;) {
-    const shorter = left.toSpliced(at, 1);
+async function shrink(agent: Agent, sequence: MessageSequence, problem: string): Promise<MessageSequence> {
+  let remaining = sequence;
+  for (let at = 0; at < remaining.length;) {
+    const shorter = remaining.toSpliced(at, 1);
     // oxlint-disable-next-line no-await-in-loop -- each depends on the one before
-    if (shorter.length > 0 && (await findProblem(agent, shorter)) === what) left = shorter;
+    if (shorter.length > 0 && (await findProblem(agent, shorter)) === problem) remaining = shorter;
     else at += 1;
   }
-  return left;
+  return remaining;
 }

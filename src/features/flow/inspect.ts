@@ -58,17 +58,19 @@ export function readFlows(home: string): { readonly flows: readonly FlowSnapshot
 /** Returns null if the flow was never opened. Throws `StoreError`. */
 function readFlow(home: string, store: string): FlowSnapshot | null {
   const { records, owner: pid, asOf } = readStore(store, TABLES);
-  const own = records.filter(({ room }) => room === FLOW_ACTOR).map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
-  const read = readStatus(own);
-  if (read === null) return null;
+  const flowRecords = records
+    .filter(({ room }) => room === FLOW_ACTOR)
+    .map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
+  const stored = readStatus(flowRecords);
+  if (stored === null) return null;
   const letters: Record<string, number> = {};
   for (const { room, value } of records) {
     if (room === FLOW_ACTOR) continue;
     const agent = basename((JSON.parse(value) as hosts.DeadLetter).audience);
     letters[agent] = (letters[agent] ?? 0) + 1;
   }
-  const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${read.name}`);
-  return { ...read, pid, halt, asOf, letters };
+  const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${stored.name}`);
+  return { ...stored, pid, halt, asOf, letters };
 }
 
 function storePath(home: string, name: string): string {
@@ -89,10 +91,11 @@ export async function decideEdition(
   to: ReleaseDecision,
   by: string,
 ): Promise<Outcome<CanaryDecisionEffect>> {
-  const next = `skein flow show ${name}`;
+  const nextCommand = `skein flow show ${name}`;
   const store = storePath(home, name);
   const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
-  if (typeof answer !== 'string') return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], next);
+  if (typeof answer !== 'string')
+    return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], nextCommand);
   try {
     await changeStored(store, (records, now) => {
       const record = records.find((one) => one.room === FLOW_ACTOR && one.table === 'release' && one.key === agent);
@@ -109,6 +112,6 @@ export async function decideEdition(
     return { ok: true, value: 'noted' };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('refused', error.message, [], next);
+    return refuse('refused', error.message, [], nextCommand);
   }
 }

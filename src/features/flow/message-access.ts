@@ -96,18 +96,18 @@ export class StopToken {
   readonly #waiters = new Set<() => void>();
 
   /**
-   * Adds a wake-up function to the set `others`, through which the caller's data source can end the wait. Resolves when that
+   * Adds a wake-up function to the set `wakeUps`, through which the caller's data source can end the wait. Resolves when that
    * function is called, or on `stop`.
    */
-  wait(others: Set<() => void>): Promise<void> {
+  wait(wakeUps: Set<() => void>): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
-        others.delete(wake);
+        wakeUps.delete(wake);
         this.#waiters.delete(wake);
         resolve();
       };
       if (this.isStopped) return resolve();
-      others.add(wake);
+      wakeUps.add(wake);
       this.#waiters.add(wake);
     });
   }

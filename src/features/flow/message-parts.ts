@@ -28,10 +28,10 @@ export async function readParts(port: FlowPort, id: string): Promise<MessagePart
   const add = (agent: string, fields: Omit<MessagePart, 'id' | 'agent'>, view: Partial<EndedView> = {}): void => {
     const { name, checksum, attributes, batches } = view;
     const status = views.get(agent + STATUS_SUFFIX) as string | undefined;
-    const shown = { name, checksum, attributes: { ...attributes }, batches, status: JSON.parse(status ?? 'null') as Json };
-    parts.set(agent, { id, agent, ...fields, ...shown });
+    const viewFields = { name, checksum, attributes: { ...attributes }, batches, status: JSON.parse(status ?? 'null') as Json };
+    parts.set(agent, { id, agent, ...fields, ...viewFields });
   };
-  const ended = ({ error, isOffered, remote }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type'> => ({
+  const endedFields = ({ error, isOffered, remote }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type'> => ({
     state: error === undefined ? 'completed' : error.kind === 'cancelled' ? 'cancelled' : 'failed',
     isOffered,
     waitsFor: [],
@@ -39,10 +39,10 @@ export async function readParts(port: FlowPort, id: string): Promise<MessagePart
     isComplete: remote === undefined,
     partition: remote,
   });
-  for (const [agent, result] of results) add(agent, { ...ended(result as unknown as ResultRecord), type: null });
+  for (const [agent, result] of results) add(agent, { ...endedFields(result as unknown as ResultRecord), type: null });
   for (const [agent, value] of views) {
     const view = value as unknown as EndedView;
-    if (!agent.includes('/')) add(agent, { ...ended(view), type: view.type }, view);
+    if (!agent.includes('/')) add(agent, { ...endedFields(view), type: view.type }, view);
   }
   for (const { agent, view, remote, ...fields } of open)
     add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);

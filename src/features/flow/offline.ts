@@ -42,16 +42,16 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
 
 /** A blob store that reads through to `stored`, and keeps new blobs in memory. */
 export function offlineBlobs(stored: Pick<Blobs, 'get'> | undefined): Blobs {
-  const kept = new Map<string, Buffer>();
+  const newBlobs = new Map<string, Buffer>();
   return {
     put(content) {
       const bytes = Buffer.from(content as string);
       const sha256 = sha256Hex(content);
-      kept.set(sha256, bytes);
+      newBlobs.set(sha256, bytes);
       return Promise.resolve({ sha256, bytes: bytes.length });
     },
     async get(ref) {
-      const bytes = kept.get(ref.sha256) ?? (await stored?.get(ref));
+      const bytes = newBlobs.get(ref.sha256) ?? (await stored?.get(ref));
       if (bytes === undefined) throw new StorageError(`the blob ${ref.sha256} is not available`, { code: 'blob-missing' });
       return bytes;
     },

@@ -115,22 +115,23 @@ export async function openFlowWith<O extends readonly Contract[]>(
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
-  // Handlers may start before `openHost` has returned, so `onHost` makes their calls wait for the host.
+  // Handlers may start before `openHost` has returned, so `withHost` makes their calls wait for the host.
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
   let blobs: Blobs | null = null;
   let stateDirectory = '';
-  const onHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> => (host === null ? opening.promise.then(use) : use(host));
+  const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
+    host === null ? opening.promise.then(use) : use(host);
   const engine = description.connect(
     {
-      say: (contract, data, sendOptions) => onHost((open) => open.say(contract, data, sendOptions)),
-      report: (requests) => onHost((open) => open.submit!(FLOW_ACTOR, requests)),
-      ask: (actor, question) => onHost((open) => open.ask(actor, question)),
-      read: (actor, query) => onHost((open) => open.read(actor, query)),
+      say: (contract, data, sendOptions) => withHost((open) => open.say(contract, data, sendOptions)),
+      report: (requests) => withHost((open) => open.submit!(FLOW_ACTOR, requests)),
+      ask: (actor, question) => withHost((open) => open.ask(actor, question)),
+      read: (actor, query) => withHost((open) => open.read(actor, query)),
       defer: (callback) => void setImmediate(callback),
       now: () => Date.now(),
       after: (ms, callback) => callAt(() => performance.now(), performance.now() + ms, callback),
-      onStorageFailure: (error) => void onHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
+      onStorageFailure: (error) => void withHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
       newId,
       traceSource: { name: fleet ?? name, partition: internals.partition?.number },
       blobs: { put: (content) => blobs!.put(content), get: (ref) => blobs!.get(ref) },
@@ -139,12 +140,14 @@ export async function openFlowWith<O extends readonly Contract[]>(
   );
   const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed);
   const onAlert = guarded(`onAlert of flow ${name}`, options.onAlert);
-  const passed = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax', 'retention'];
-  const plan = Object.fromEntries(Object.entries(options).filter(([key, value]) => passed.includes(key) && value !== undefined));
+  const hostOptionNames = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax', 'retention'];
+  const hostOptions = Object.fromEntries(
+    Object.entries(options).filter(([key, value]) => hostOptionNames.includes(key) && value !== undefined),
+  );
   opening.promise.catch(() => {});
   try {
     host = await openHost({
-      ...plan,
+      ...hostOptions,
       ...(onAlert === undefined ? {} : { onAlert }),
       ...(backend === undefined ? {} : { backend, peers: 'none' }),
       realm: FLOW_REALM,
@@ -207,10 +210,10 @@ function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, appr
   const flow: Record<keyof Flow, unknown> = {
     host,
     ...messageMethods(localMessageAccess(client, approvals), (file) => openSigner(file, home)),
-    send: (contract: Contract, data: unknown, how?: string | SendOptions) => client.send(contract, data, how),
+    send: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.send(contract, data, keyOrOptions),
     tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
-    call: (contract: Contract, data: unknown, how?: string | SendOptions) => client.call(contract, data, how),
+    call: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.call(contract, data, keyOrOptions),
     signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) =>
       client.signal(id, signal, data, key, by?.person),
     cancel: (id: string, by?: OnBehalf) => client.cancel(id, undefined, by?.person),
@@ -267,9 +270,10 @@ async function finishesWithin(ms: number, work: Promise<void>): Promise<boolean>
 function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOptions['commands']>> {
   return {
     async decide({ agent: agentName, edition, to, by }) {
-      const asked = { agent: agentName, edition, to, by };
-      if (!contracts.DecideIntent.check(asked)) return { ok: false, detail: contracts.DecideIntent.explain(asked).join('; ') };
-      const { refused } = (await say(contracts.DecideIntent, asked, { priority: 0 })) as { readonly refused?: string };
+      const decision = { agent: agentName, edition, to, by };
+      if (!contracts.DecideIntent.check(decision))
+        return { ok: false, detail: contracts.DecideIntent.explain(decision).join('; ') };
+      const { refused } = (await say(contracts.DecideIntent, decision, { priority: 0 })) as { readonly refused?: string };
       return refused === undefined ? { ok: true } : { ok: false, detail: refused };
     },
   };

@@ -28,7 +28,7 @@ export interface PlacedOperation extends Operation {
 
 export class OperationOrder {
   readonly #log: StepLog;
-  readonly #taken: ReadonlyMap<number, unknown>;
+  readonly #claimedPositions: ReadonlyMap<number, unknown>;
   /** By kind and name: how many operations outside `Promise.all` were started. */
   readonly #counts = new Map<string, number>();
   /** The lowest position that no operation has taken. */
@@ -40,11 +40,11 @@ export class OperationOrder {
 
   constructor(log: StepLog, taken: ReadonlyMap<number, unknown>) {
     this.#log = log;
-    this.#taken = taken;
+    this.#claimedPositions = taken;
   }
 
   get next(): number {
-    while (this.#taken.has(this.#next)) this.#next += 1;
+    while (this.#claimedPositions.has(this.#next)) this.#next += 1;
     return this.#next;
   }
 
@@ -93,8 +93,8 @@ export class OperationOrder {
     const { next } = this;
     const logged = this.#log.operations.get(next);
     if (logged?.branch === branch) return next;
-    const own = this.#find((each) => each?.branch === branch);
-    return own ?? (logged === undefined || logged.branch === '' ? next : this.#firstFreePosition());
+    const matchingPosition = this.#findUnclaimed((each) => each?.branch === branch);
+    return matchingPosition ?? (logged === undefined || logged.branch === '' ? next : this.#firstFreePosition());
   }
 
   /**
@@ -105,21 +105,23 @@ export class OperationOrder {
     const { next } = this;
     if (!isHidden && !this.#log.hasNumbered) return next;
     const isSame = (each: LoggedOperation | undefined): each is LoggedOperation => each?.kind === kind && each.name === name;
-    const own = this.#find((each) => isSame(each) && isNumbered(each) && Number(each.branch.slice(1)) === count);
-    if (own !== undefined) return own;
-    if (isHidden) return this.#find((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
-    return this.#find((each) => each === undefined || !isNumbered(each)) ?? this.#firstFreePosition();
+    const matchingPosition = this.#findUnclaimed(
+      (each) => isSame(each) && isNumbered(each) && Number(each.branch.slice(1)) === count,
+    );
+    if (matchingPosition !== undefined) return matchingPosition;
+    if (isHidden) return this.#findUnclaimed((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
+    return this.#findUnclaimed((each) => each === undefined || !isNumbered(each)) ?? this.#firstFreePosition();
   }
 
-  #find(matches: (logged: LoggedOperation | undefined) => boolean): number | undefined {
+  #findUnclaimed(matches: (logged: LoggedOperation | undefined) => boolean): number | undefined {
     const { operations, extent } = this.#log;
-    for (let at = this.next; at < extent; at++) if (!this.#taken.has(at) && matches(operations.get(at))) return at;
+    for (let at = this.next; at < extent; at++) if (!this.#claimedPositions.has(at) && matches(operations.get(at))) return at;
     return undefined;
   }
 
   #firstFreePosition(): number {
     let at = this.next;
-    while (this.#taken.has(at) || this.#log.operations.has(at)) at += 1;
+    while (this.#claimedPositions.has(at) || this.#log.operations.has(at)) at += 1;
     return at;
   }
 }

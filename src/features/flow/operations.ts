@@ -59,7 +59,7 @@ const STEP_RULES = {
 };
 const NO_OPTIONS: StepOptions = {};
 
-type When = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
+type WaitTiming = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
 
 /** The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank. */
 interface WaitGroup {
@@ -128,11 +128,11 @@ export class Operations {
     this.steps.rejectInsideStep('sleep');
     const isDate = duration instanceof Date;
     checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aDuration);
-    const when = isDate ? { ms: null, date: duration.getTime() } : { ms: waitMs(duration) };
+    const timing = isDate ? { ms: null, date: duration.getTime() } : { ms: waitMs(duration) };
     return this.#wait(
       'sleep',
       '',
-      () => when,
+      () => timing,
       () => undefined,
     );
   }
@@ -144,23 +144,23 @@ export class Operations {
     checkArgument('waitForSignal', 'signal', name, aName);
     checkOptions<SignalOptions>('waitForSignal', options, { timeoutMs: aDuration });
     if (contract !== null) this.#options.environment().flow?.onSignalContract(contract);
-    const what = `the signal ${name}`;
+    const description = `the signal ${name}`;
     const check = (stored: Json): unknown => {
       try {
         const data = decodeValue(stored);
-        return contract === null || contract.check(data) ? data : contract.parse(data, what);
+        return contract === null || contract.check(data) ? data : contract.parse(data, description);
       } catch (error) {
         throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
       }
     };
     const ms = waitMs(options.timeoutMs ?? Infinity);
     const group = this.#waitGroup(name);
-    const when = (): When => {
+    const timing = (): WaitTiming => {
       const { rank } = this.#waitGroups.get(name)!;
       return rank === 0 ? { ms } : { ms, rank };
     };
-    const promise = this.#wait('signal', name, when, ({ value }) =>
-      value === undefined ? null : this.#load(value, what, check),
+    const promise = this.#wait('signal', name, timing, ({ value }) =>
+      value === undefined ? null : this.#load(value, description, check),
     );
     const { lastStarted } = this.#options.execution;
     if (lastStarted?.promise === promise) group.open.push(lastStarted);
@@ -169,8 +169,8 @@ export class Operations {
 
   call(contract: Contract, data: unknown): Promise<unknown> {
     this.#checkCall('call', contract);
-    const what = `the result of ${contract.type}`;
-    return this.#call('call', contract, [data], 1, ({ value = null }) => this.#load(value, what, (result) => result));
+    const description = `the result of ${contract.type}`;
+    return this.#call('call', contract, [data], 1, ({ value = null }) => this.#load(value, description, (result) => result));
   }
 
   callAll(contract: Contract, list: readonly unknown[], options: CallAllOptions = {}): Promise<unknown> {
@@ -192,12 +192,12 @@ export class Operations {
     const { execution, environment } = this.#options;
     this.#checkCall('start', contract);
     const { type } = contract;
-    const what = `the ${type} of a start`;
-    const [copy, options] = [acceptPayload(data, what, contract), acceptDeliveryOptions(given)];
+    const description = `the ${type} of a start`;
+    const [copy, options] = [acceptPayload(data, description, contract), acceptDeliveryOptions(given)];
     const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
-      const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, what, contract);
+      const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
       void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
     };
     return execution.start('step', `start ${type}`, begin, ({ value }) => ({ id: JSON.parse(value as string) as string }), copy);
@@ -212,14 +212,14 @@ export class Operations {
     this.steps.rejectInsideStep('authorize');
     checkArgument('authorize', 'tool', tool, aName);
     checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
-    const what = `the input of the tool ${tool}`;
-    const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, what);
+    const description = `the input of the tool ${tool}`;
+    const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, description);
     const needsApproval = options.approval !== undefined;
     const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true))
         return void execution.send({ do: 'store', ...operation });
-      const stored = await storePayload(blobs, data, what);
+      const stored = await storePayload(blobs, data, description);
       void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
       void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
     };
@@ -262,11 +262,11 @@ export class Operations {
   }
 
   /** Starts a sleep or a signal wait. A wait that starts again keeps its deadline. */
-  #wait(kind: 'sleep' | 'signal', name: string, when: () => When, decode: (ending: Ending) => unknown): Promise<unknown> {
+  #wait(kind: 'sleep' | 'signal', name: string, timing: () => WaitTiming, decode: (ending: Ending) => unknown): Promise<unknown> {
     const { execution } = this.#options;
     const begin: BeginOperation = async (operation, logged) => {
       const deadline = logged?.until === undefined ? {} : { until: logged.until };
-      void execution.send({ do: 'wait', ...operation, ...when(), ...deadline });
+      void execution.send({ do: 'wait', ...operation, ...timing(), ...deadline });
     };
     return execution.start(kind, name, begin, decode);
   }
@@ -286,10 +286,10 @@ export class Operations {
     decode: (ending: Ending, parts: readonly Json[]) => unknown,
   ): Promise<unknown> {
     const { execution, environment } = this.#options;
-    const what = `the ${contract.type} of a call`;
-    const copies = Array.from(list, (data) => acceptPayload(data, what, contract));
+    const description = `the ${contract.type} of a call`;
+    const copies = Array.from(list, (data) => acceptPayload(data, description, contract));
     // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after the request inside it.
-    const inner =
+    const meshRequest =
       contract.type === MESH_TYPE
         ? (copies[0] as unknown as {
             readonly kind: string;
@@ -297,7 +297,7 @@ export class Operations {
             readonly options: Pick<StepOptions, 'reserve'>;
           })
         : undefined;
-    const reserve = inner?.options.reserve;
+    const reserve = meshRequest?.options.reserve;
     const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
@@ -307,7 +307,7 @@ export class Operations {
       for (const [index, copy] of copies.entries()) {
         if (logged?.parts?.[index] !== undefined) continue;
         // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-        const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, what, contract);
+        const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
         const id = logged?.left?.get(index);
         staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }) } satisfies RepeatedCall) : data);
       }
@@ -316,7 +316,7 @@ export class Operations {
       void execution.send({
         do: 'call',
         ...operation,
-        ...(inner && { type: MESH_TYPE }),
+        ...(meshRequest && { type: MESH_TYPE }),
         ...(reserve && { reserve }),
         ...(contract.to && { to: contract.to }),
         concurrency,
@@ -329,17 +329,17 @@ export class Operations {
     };
     return execution.start(
       kind,
-      inner === undefined ? contract.type : `${inner.kind} ${inner.type}`,
+      meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,
       begin,
       decodeEnding,
       kind === 'call' ? copies[0] : copies,
     );
   }
 
-  #load(stored: Json, what: string, then: (value: Json) => unknown): unknown {
+  #load(stored: Json, description: string, then: (value: Json) => unknown): unknown {
     return referencedBlob(stored) === null
       ? then(stored)
-      : loadPayload(this.#options.environment().blobs, stored, what).then(then);
+      : loadPayload(this.#options.environment().blobs, stored, description).then(then);
   }
 }
 

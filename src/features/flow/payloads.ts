@@ -50,10 +50,10 @@ interface Payload {
  *
  * @throws InvalidDataError or PayloadTooLargeError.
  */
-export function acceptPayload(value: unknown, what: string, validator?: Pick<Validator, 'parse'> | null): Json {
-  const copy = validator == null ? copyJson(value, what) : (validator.parse(value, what) as Json);
+export function acceptPayload(value: unknown, description: string, validator?: Pick<Validator, 'parse'> | null): Json {
+  const copy = validator == null ? copyJson(value, description) : (validator.parse(value, description) as Json);
   if (!fits(copy, INLINE_CHARS_MAX) && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
-    throw new PayloadTooLargeError(what, PAYLOAD_BYTES_MAX);
+    throw new PayloadTooLargeError(description, PAYLOAD_BYTES_MAX);
   return copy;
 }
 
@@ -67,8 +67,8 @@ export function staysInline(value: Json, contract?: ContractKeys): boolean {
  *
  * @throws StorageError if the blob cannot be written.
  */
-export async function storePayload(blobs: Blobs, value: Json, what: string, contract?: ContractKeys): Promise<Json> {
-  return staysInline(value, contract) ? value : moveToBlob(blobs, { value, what, contract });
+export async function storePayload(blobs: Blobs, value: Json, description: string, contract?: ContractKeys): Promise<Json> {
+  return staysInline(value, contract) ? value : moveToBlob(blobs, { value, what: description, contract });
 }
 
 /**
@@ -76,23 +76,23 @@ export async function storePayload(blobs: Blobs, value: Json, what: string, cont
  *
  * @throws StorageError with the code `blob-missing` or `blob-damaged`.
  */
-export async function loadPayload(blobs: Pick<Blobs, 'get'>, stored: Json, what: string): Promise<Json> {
+export async function loadPayload(blobs: Pick<Blobs, 'get'>, stored: Json, description: string): Promise<Json> {
   const blob = referencedBlob(stored);
-  if (blob === null) return copyJson(stored, what);
+  if (blob === null) return copyJson(stored, description);
   try {
     return restore(stored, await blobs.get(blob));
   } catch (error) {
-    throw unreadableError(what, error);
+    throw unreadableError(description, error);
   }
 }
 
 /** Like `loadPayload`, for the policy gate, which cannot wait. A small value is returned as it is. */
-export function readPayloadSync(blobDirectory: string, stored: Json, what = 'the message'): Json {
+export function readPayloadSync(blobDirectory: string, stored: Json, description = 'the message'): Json {
   const blob = referencedBlob(stored);
   try {
     return blob === null ? stored : restore(stored, readBlobSync(blobDirectory, blob));
   } catch (error) {
-    throw unreadableError(what, error);
+    throw unreadableError(description, error);
   }
 }
 
@@ -102,12 +102,12 @@ function restore(stored: Json, blob: Buffer): Json {
   return isFields(moved) ? merge(moved, copyJson(kept, 'a stored payload') as Fields) : moved;
 }
 
-function unreadableError(what: string, error: unknown): StorageError {
+function unreadableError(description: string, error: unknown): StorageError {
   const code = error instanceof StorageError ? (error.code as 'storage') : 'storage';
-  return new StorageError(`cannot read ${what}: ${errorMessage(error)}`, { code, cause: error });
+  return new StorageError(`cannot read ${description}: ${errorMessage(error)}`, { code, cause: error });
 }
 
-async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Promise<Json> {
+async function moveToBlob(blobs: Blobs, { value, what: description, contract }: Payload): Promise<Json> {
   const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
   // The default of `idempotency` is `id`, which then means the message id and not a field. So keep a field `id` only if it is the
   // ordering key.
@@ -116,7 +116,7 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
   if (!fits(kept, INLINE_CHARS_MAX))
     throw new InvalidDataError(
-      `the user, ordering or idempotency key of ${what} exceeds the limit of ${INLINE_CHARS_MAX} characters`,
+      `the user, ordering or idempotency key of ${description} exceeds the limit of ${INLINE_CHARS_MAX} characters`,
     );
   const { sha256, bytes } = await blobs.put(canonicalJson(moved));
   return { ...kept, [BLOB_FIELD]: { sha256, bytes } };

@@ -126,11 +126,11 @@ class Identity {
  * Attaches a node to a promise as a private field. A private field, unlike a symbol, is invisible to user code. Unlike a WeakMap
  * entry, it does not make the node survive minor garbage collections.
  */
-class Stamp extends Identity {
+class PromiseTag extends Identity {
   #node: PromiseNode | undefined;
 
   static add(promise: object, graph: PromiseGraph): PromiseNode {
-    return ((#node in promise ? promise : new Stamp(promise)).#node = new PromiseNode(graph));
+    return ((#node in promise ? promise : new PromiseTag(promise)).#node = new PromiseNode(graph));
   }
 
   static of(promise: object | undefined): PromiseNode | undefined {
@@ -196,7 +196,7 @@ export class PromiseGraph {
     this.probation.promises = Infinity;
     const graph = this.isOn ? this : new PromiseGraph(this.#handler);
     graph.setRecording(true);
-    Stamp.add(promise, graph);
+    PromiseTag.add(promise, graph);
     if (job?.graph !== graph) job = { graph, group: { isDecided: false } };
     return graph;
   }
@@ -211,7 +211,7 @@ export interface Reach {
 
 /** Where the value of a wait would go. */
 export function findReach(wait: Promise<unknown>): Reach {
-  const node = Stamp.of(wait);
+  const node = PromiseTag.of(wait);
   if (node !== undefined && node.followers.length > 0) return reachFrom(node);
   // A wait without subscribers was started early, to be awaited later.
   return { demand: node === undefined ? 'unknown' : 'awaited', watch: () => {} };
@@ -219,14 +219,14 @@ export function findReach(wait: Promise<unknown>): Reach {
 
 /** Declares that the promise's value is wanted regardless of its subscribers, for example by a worker in another process. */
 export function keepAwaited<T extends Promise<unknown>>(promise: T): T {
-  const node = Stamp.of(promise);
+  const node = PromiseTag.of(promise);
   if (node !== undefined) node.role = 'root';
   return promise;
 }
 
 /** Declares that the promise comes from a `then` that has no callback for the value. */
 export function markPassive(promise: Promise<unknown>): void {
-  const node = Stamp.of(promise);
+  const node = PromiseTag.of(promise);
   if (node !== undefined) node.role = 'passive';
 }
 
@@ -307,7 +307,7 @@ function unknownNode(graph: PromiseGraph): PromiseNode {
  * out which call made it and whose value it receives.
  */
 function onInit(promise: object, parent: object | undefined): void {
-  const source = Stamp.of(parent);
+  const source = PromiseTag.of(parent);
   if (job === null) return source && link(source, unknownNode(source.graph));
   const { graph, running } = job;
   if ((graph.probation.promises -= 1) < 0) {
@@ -316,7 +316,7 @@ function onInit(promise: object, parent: object | undefined): void {
     for (const other of graphsOn) if (other.probation === graph.probation) other.abandon();
     return graph.abandon();
   }
-  const node = Stamp.add(promise, graph);
+  const node = PromiseTag.add(promise, graph);
   node.inside = job.adopter;
   node.group = job.group;
   node.nearby = job.nearby;
@@ -329,25 +329,26 @@ function onInit(promise: object, parent: object | undefined): void {
   if (top === undefined) return link(source, unknownNode(graph));
   const executor = stack.findIndex((site, index) => index > 0 && isConstructor(site));
   if (executor > 0) node.inside = calls.get(depth - executor)?.node ?? node.inside;
-  if (isBuiltIn(top)) return parent === undefined ? onMade(job, node, stack) : onThen(job, source, node, stack);
+  if (isBuiltIn(top)) return parent === undefined ? onBuiltInPromise(job, node, stack) : onThen(job, source, node, stack);
   const code = functionLocation(top);
-  const known = [calls.get(depth), running?.owner].find(
+  const currentCall = [calls.get(depth), running?.owner].find(
     (call) => call !== undefined && (call.code ?? (parent === undefined || call.node.role === 'manual' ? '' : code)) === code,
   );
   if (parent === undefined) {
     // Record a call only at the entry of a function. A promise created anywhere else comes from `import()` or native code.
-    if (known === undefined || known.entry === top.getPosition()) calls.set(depth, { node, code, entry: top.getPosition() });
-  } else if (source !== undefined && source === known?.node) {
+    if (currentCall === undefined || currentCall.entry === top.getPosition())
+      calls.set(depth, { node, code, entry: top.getPosition() });
+  } else if (source !== undefined && source === currentCall?.node) {
     node.isReaction = false; // `await` is wrapping a value that is not a plain promise
   } else {
-    node.owner = known === undefined || known.node.isResolved ? { node: unknownNode(graph) } : known;
+    node.owner = currentCall === undefined || currentCall.node.isResolved ? { node: unknownNode(graph) } : currentCall;
     node.owner.code = code;
     link(source, node.owner.node);
   }
 }
 
 /** Records a promise without a parent that a built-in function has created. */
-function onMade(current: Job, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
+function onBuiltInPromise(current: Job, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
   const name = stack[0]!.getFunctionName();
   if (COMBINATORS.has(name)) (current.combined ??= []).push(node);
   else if (name === 'next') current.calls!.set(stack.length + 1, { node });
@@ -378,7 +379,7 @@ function isConstructor(site: NodeJS.CallSite): boolean {
 
 /** The hook before a promise's microtask runs. Sets the current `job`. */
 function onBefore(promise: object): void {
-  const running = Stamp.of(promise);
+  const running = PromiseTag.of(promise);
   if (running === undefined) return void (job = null);
   const { graph, isReaction, owner } = running;
   const adopter = isReaction ? undefined : new PromiseNode(graph);
@@ -398,7 +399,7 @@ function onBefore(promise: object): void {
 }
 
 function onSettled(promise: object): void {
-  const node = Stamp.of(promise);
+  const node = PromiseTag.of(promise);
   if (node === undefined) return;
   if (node.role === 'manual' && !node.isResolved && job?.running !== undefined) noteDecision(job.running, node);
   onResolved(node, node.role === 'manual' && [...(job?.calls?.values() ?? [])].some((call) => call.node === node));

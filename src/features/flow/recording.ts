@@ -57,8 +57,14 @@ export async function comparableOutcome(outcome: Completed, { stateParts = [] }:
   const emitted = said.map(({ type, data }) => ({ type, data }));
   const parts = state?.part === undefined ? [] : [...stateParts.slice(0, state.index), state.part];
   const { text } = await readState(blobs, parts, 'the state');
-  const kept = state === undefined ? (memory === undefined ? {} : { memory }) : { state: JSON.parse(text ?? 'null') as Json };
-  return { said: emitted, ...(staged === undefined ? {} : { staged }), ...kept, ...(result === undefined ? {} : { result }) };
+  const stateFields =
+    state === undefined ? (memory === undefined ? {} : { memory }) : { state: JSON.parse(text ?? 'null') as Json };
+  return {
+    said: emitted,
+    ...(staged === undefined ? {} : { staged }),
+    ...stateFields,
+    ...(result === undefined ? {} : { result }),
+  };
 }
 
 function applyWrite(lists: Map<string, string[]>, owner: string, index: number, value: string | null): void {

@@ -31,8 +31,8 @@ export interface CompletionQuery {
 export async function* readCompletions(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
   let start = query.from;
   // oxlint-disable-next-line no-await-in-loop -- each pass decides whether another is needed
-  for (let back = LOOK_BACK_MS_MIN; start > 0 && (await lacksInput(history, query, start)); back *= LOOK_BACK_GROWTH)
-    start = start < query.prunedBefore ? 0 : Math.max(0, query.from - back);
+  for (let lookBackMs = LOOK_BACK_MS_MIN; start > 0 && (await lacksInput(history, query, start)); lookBackMs *= LOOK_BACK_GROWTH)
+    start = start < query.prunedBefore ? 0 : Math.max(0, query.from - lookBackMs);
   yield* scan(history, query, start);
 }
 
@@ -52,15 +52,16 @@ async function* scan(
 ): AsyncGenerator<Completion | null> {
   const isChosen = (key: string): boolean => agents.has(key.slice(0, key.indexOf('/')));
   /** The records of running activities, which are written in an earlier commit than their outcome. */
-  const begun = new Map<string, string>();
+  const runningActivities = new Map<string, string>();
   let recording = new Recording();
   let last = { incarnation: 0, sequence: 0, at: 0 };
   for await (const { incarnation, sequence, inputs, writes } of readCommits(history, start, to)) {
-    const follows = incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
-    if (!follows) {
+    const isContiguous =
+      incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
+    if (!isContiguous) {
       // There is a gap in the journal, and the missing commits may have replaced what is known so far.
       recording = new Recording();
-      begun.clear();
+      runningActivities.clear();
     }
     last = { incarnation, sequence, at: inputs.at(-1)?.at ?? last.at };
     for (const { room, input, at } of inputs) {
@@ -68,7 +69,10 @@ async function* scan(
       if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) continue;
       if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
       const [agent, outcome] = [input.key.slice(0, input.key.indexOf('/')), input.outcome.value];
-      const intent = JSON.parse(begun.get(input.key) ?? 'null') as Pick<Completion, 'payload' | 'idempotencyKey'> | null;
+      const intent = JSON.parse(runningActivities.get(input.key) ?? 'null') as Pick<
+        Completion,
+        'payload' | 'idempotencyKey'
+      > | null;
       if (intent?.payload.compensating === true) continue;
       const payload = intent === null ? null : recording.rebuildInput(agent, intent.payload, outcome);
       yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };
@@ -76,8 +80,8 @@ async function* scan(
     for (const { room, table, key, value } of writes) {
       const item = key.slice(FLOW_ACTOR.length + 1);
       if (room !== 'host' || table !== 'activity' || !isChosen(item)) continue;
-      if (value === null) begun.delete(item);
-      else begun.set(item, value);
+      if (value === null) runningActivities.delete(item);
+      else runningActivities.set(item, value);
     }
     recording.feed(writes.filter(({ key }) => isChosen(key)));
   }

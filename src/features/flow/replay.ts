@@ -116,22 +116,22 @@ export async function replayWith(
   const { home, name, agents } = options;
   const range = { from: Number(options.from ?? 0), to: Number(options.to ?? Number.MAX_SAFE_INTEGER) };
   if (range.from > range.to) throw new InvalidOptionError('replayFlow: "from" is later than "to"');
-  const next = eitherName('replayFlow', options, 'canary', 'next') ?? false;
+  const useCanary = eitherName('replayFlow', options, 'canary', 'next') ?? false;
   const directory = join(home, 'hosts', hostAddress(FLOW_REALM, name).split('/')[1]!);
   const history = new SqliteHistory(join(directory, 'store.db'));
   const files = fileBlobs(join(directory, 'blobs'));
-  const known = new Map(agents.map((each) => [each.plan.name, each]));
+  const agentsByName = new Map(agents.map((each) => [each.plan.name, each]));
   const prunedBefore = await fromHistory<number>((done) => history.prunedBefore(done));
-  const sum = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
+  const totals = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
   let first: FlowDifference | null = null;
-  for await (const completion of readCompletions(history, { ...range, agents: new Set(known.keys()), prunedBefore })) {
+  for await (const completion of readCompletions(history, { ...range, agents: new Set(agentsByName.keys()), prunedBefore })) {
     if (completion === null) {
-      sum.missing += 1;
+      totals.missing += 1;
       continue;
     }
     const { agent, payload, idempotencyKey, said: recorded } = completion;
-    const { plan, run } = known.get(agent)!;
-    const version = next && plan.next !== undefined ? { edition: plan.next.edition } : {};
+    const { plan, run } = agentsByName.get(agent)!;
+    const version = useCanary && plan.next !== undefined ? { edition: plan.next.edition } : {};
     const blobs = offlineBlobs(files);
     const replayed = await run(
       { ...payload, ...version },
@@ -141,11 +141,11 @@ export async function replayWith(
       (error: unknown) => ({ threw: errorMessage(error) }),
     );
     const [expected, actual] = [canonicalJson(await comparableOutcome(recorded, payload, blobs)), canonicalJson(replayed)];
-    sum.messages += 1;
-    sum.before = sha256Hex(sum.before + expected);
-    sum.after = sha256Hex(sum.after + actual);
+    totals.messages += 1;
+    totals.before = sha256Hex(totals.before + expected);
+    totals.after = sha256Hex(totals.after + actual);
     if (expected === actual) continue;
-    sum.differing += 1;
+    totals.differing += 1;
     const { id: message, type: inputType } = payload.message;
     first ??= { agent, took: inputType, message, at: payload.now, ...aroundDifference(expected, actual) };
   }
@@ -156,8 +156,13 @@ export async function replayWith(
       queryStore(join(directory, 'store.db'), [query])[0]!.map(({ key, value }) => ({ key, value: JSON.parse(value) as Json })),
   };
   const { failing } = options.to === undefined ? await checkOpenMessages(store, agents, services, false) : { failing: [] };
-  sum.differing += failing.length;
-  return { ...sum, first, ...(failing.length === 0 ? {} : { failing }), ...(prunedBefore > range.from ? { prunedBefore } : {}) };
+  totals.differing += failing.length;
+  return {
+    ...totals,
+    first,
+    ...(failing.length === 0 ? {} : { failing }),
+    ...(prunedBefore > range.from ? { prunedBefore } : {}),
+  };
 }
 
 /** The agents that a module exports, alone or in lists. Rejects as `import` does. */

@@ -53,7 +53,7 @@ import { decodeValue, encodeValue } from './values.ts';
 
 const AUDITED_STEPS_MAX = 100;
 // A suspended handler stays in memory once its step log has this many entries; a shorter log is cheap to replay.
-const KEPT_FROM_ENTRIES = 32;
+const KEEP_IN_MEMORY_ENTRIES_MIN = 32;
 // Up to this many emitted messages always fit into an outcome; more may be staged (sent to the actor in advance).
 const UNSTAGED_MAX = 2;
 
@@ -130,12 +130,12 @@ class HandlerRun implements SuspendedRun {
   /** Whether the state was read from the key that an older record format used, and has to move. */
   #isFormerState = false;
   #newState: Json | undefined = undefined;
-  #spends = 0;
-  #draws = 0;
+  #spendCount = 0;
+  #randomCount = 0;
   /**
    * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler cannot then continue in memory.
    */
-  #hasSignal = false;
+  #hasReadAbortSignal = false;
   /** Restores the time limit, which is lifted while an at-most-once handler waits in memory. */
   #restoreTimeLimit: (() => void) | null = null;
 
@@ -173,10 +173,10 @@ class HandlerRun implements SuspendedRun {
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
     const { message, compensating } = this.#payload;
     const { blobs, io } = this.#environment;
-    const writing = this.#publisher.takeOver();
-    if (writing !== null) await writing;
-    const following = this.#link.follow(this.#execution.receive);
-    if (following !== null) await following.catch(throwInterrupted);
+    const pendingWrites = this.#publisher.takeOver();
+    if (pendingWrites !== null) await pendingWrites;
+    const loadingLog = this.#link.follow(this.#execution.receive);
+    if (loadingLog !== null) await loadingLog.catch(throwInterrupted);
     if (compensating !== true) this.#publisher.discardUnfinished();
     const { unknownStep } = this.#execution.log;
     if (unknownStep !== null)
@@ -209,7 +209,7 @@ class HandlerRun implements SuspendedRun {
   }
 
   get #canContinue(): boolean {
-    return !this.#hasSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
+    return !this.#hasReadAbortSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
   }
 
   /** Converts the end of a run into the activity's outcome or error, after flushing the handler's stream. */
@@ -217,14 +217,14 @@ class HandlerRun implements SuspendedRun {
     const environment = this.#environment;
     const { flow, io, signal } = environment;
     if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
-    const writing = io.signal.aborted ? null : this.#publisher.flush();
-    if (writing !== null) await writing;
+    const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
+    if (pendingWrites !== null) await pendingWrites;
     if (end.is === 'threw') throw toActivityError(end);
     if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
       if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
-      if (this.#canContinue && this.#execution.log.length >= KEPT_FROM_ENTRIES) flow.keep(this);
-      return { ...end.outcome, spends: this.#spends };
+      if (this.#canContinue && this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN) flow.keep(this);
+      return { ...end.outcome, spends: this.#spendCount };
     }
     if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
     const outcome = await this.#complete(end.value);
@@ -293,7 +293,7 @@ class HandlerRun implements SuspendedRun {
     const signal = (): AbortSignal => {
       const { scope } = operations.steps;
       if (scope !== null) return scope.step.signal;
-      this.#hasSignal = true;
+      this.#hasReadAbortSignal = true;
       return cancelled ?? this.#environment.signal.signal;
     };
     const fields = {
@@ -333,8 +333,8 @@ class HandlerRun implements SuspendedRun {
       revise: () => needsFleet('revise'),
       forget: () => needsFleet('forget'),
       flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
-      random: () => Number.parseInt(this.#draw().slice(0, 13), 16) / 2 ** 52,
-      uuid: () => formatUuid(this.#draw()),
+      random: () => Number.parseInt(this.#nextRandomHex().slice(0, 13), 16) / 2 ** 52,
+      uuid: () => formatUuid(this.#nextRandomHex()),
       busy: (promise) => this.#execution.hold(promise),
       message: { ...message, data, approvals: [...message.approvals] },
       now,
@@ -364,7 +364,7 @@ class HandlerRun implements SuspendedRun {
 
   /** The secret of a callback token. It is deterministic in a simulation, which has to be reproducible. */
   #newSecret(): string {
-    return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#draw();
+    return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#nextRandomHex();
   }
 
   #now(): number {
@@ -387,7 +387,7 @@ class HandlerRun implements SuspendedRun {
     const spend = acceptSpend(report);
     const { spends = 0, compensating } = this.#payload;
     const [{ scope }, { outputTokens }] = [this.#operations.steps, report];
-    if (scope === null && ((this.#spends += 1) <= spends || compensating === true)) return;
+    if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
     void this.#execution.send({
       do: 'spend',
       spend,
@@ -420,10 +420,10 @@ class HandlerRun implements SuspendedRun {
    * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
    * shift all later values.
    */
-  #draw(): string {
+  #nextRandomHex(): string {
     const { scope } = this.#operations.steps;
     return scope === null
-      ? deterministicHex(this.#idempotencyKey, this.#draws++)
+      ? deterministicHex(this.#idempotencyKey, this.#randomCount++)
       : deterministicHex(scope.step.idempotencyKey, scope.draws++);
   }
 

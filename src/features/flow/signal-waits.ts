@@ -93,13 +93,13 @@ export class SignalWaits {
     this.#waits.delete(wait);
     if (reach === null || reach.demand === 'awaited' || (reach.demand === 'lost' && !this.#options.isNamed)) return true;
     const spare: Spare = { entry: entry!, demand: reach.demand };
-    const use = (): void => {
+    const markUsed = (): void => {
       this.#spares.delete(wait);
       if (spare.isTakenBack === true) this.#execution.failAttempt(reuseError(wait));
     };
     this.#spares.set((this.#onTrial = wait), spare);
-    reach.watch(use);
-    this.graph.onResolved = (onward) => (onward.demand === 'lost' ? onward.watch(use) : use());
+    reach.watch(markUsed);
+    this.graph.onResolved = (onwardReach) => (onwardReach.demand === 'lost' ? onwardReach.watch(markUsed) : markUsed());
     return true;
   }
 
@@ -108,12 +108,14 @@ export class SignalWaits {
    * back. Returns the wait that was on trial if the handler then has to run again, and otherwise null.
    */
   endTrial(): StartedOperation | null {
-    const tried = this.#onTrial;
+    const trialWait = this.#onTrial;
     this.#onTrial = this.graph.onResolved = null;
-    if (tried === null || this.#execution.isBehindLog) return null;
-    const demand = this.#spares.get(tried)?.demand ?? 'heard';
-    const isNeeded = (wait: StartedOperation): boolean => wait.state === 'open' && wait.name === tried.name && isWanted(wait);
-    return demand !== 'heard' && [...this.#waits].some(isNeeded) && this.reclaimSpares(tried.name) !== null ? tried : null;
+    if (trialWait === null || this.#execution.isBehindLog) return null;
+    const demand = this.#spares.get(trialWait)?.demand ?? 'heard';
+    const isNeeded = (wait: StartedOperation): boolean => wait.state === 'open' && wait.name === trialWait.name && isWanted(wait);
+    return demand !== 'heard' && [...this.#waits].some(isNeeded) && this.reclaimSpares(trialWait.name) !== null
+      ? trialWait
+      : null;
   }
 
   /**

@@ -65,14 +65,14 @@ interface StepPlan extends StepOptions {
   readonly retry: RetryPolicy | null;
 }
 
-const scopes = new AsyncLocalStorage<StepScope>();
+const stepScopes = new AsyncLocalStorage<StepScope>();
 
 /**
  * Records the input of the running step for its timeline. The input is left out in a flow with encrypted fields, whose values it
  * could contain.
  */
 export function noteStepInput(input: (() => unknown) | undefined, model?: ModelNote): void {
-  const scope = scopes.getStore();
+  const scope = stepScopes.getStore();
   scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
 }
 
@@ -92,7 +92,7 @@ export class StepRunner {
   }
 
   get scope(): StepScope | null {
-    const scope = scopes.getStore();
+    const scope = stepScopes.getStore();
     return scope?.runner === this ? scope : null;
   }
 
@@ -100,10 +100,10 @@ export class StepRunner {
    * Throws if called inside a step. A stored step does not run again, so whatever it did to the context would be missing from
    * later runs.
    */
-  rejectInsideStep(what: string): void {
+  rejectInsideStep(description: string): void {
     const { scope } = this;
     if (scope !== null)
-      throw asFinal(new InvalidOptionError(`${what} cannot be used inside step "${scope.name}": move it after the step`));
+      throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
   }
 
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
@@ -153,10 +153,10 @@ export class StepRunner {
     const suffix = payload.repeat === undefined ? '' : `~${payload.repeat.slice(-12)}`;
     if (payload.named !== true && compensation === undefined)
       return `${idempotencyKey}/${execution.started.size}-${label}${suffix}`;
-    const place = branch === '' ? label : `${label}~${branch}`;
-    const count = this.#counts.get(place) ?? 0;
-    this.#counts.set(place, count + 1);
-    return `${idempotencyKey}/${count}-${place}${suffix}`;
+    const qualifiedLabel = branch === '' ? label : `${label}~${branch}`;
+    const count = this.#counts.get(qualifiedLabel) ?? 0;
+    this.#counts.set(qualifiedLabel, count + 1);
+    return `${idempotencyKey}/${count}-${qualifiedLabel}${suffix}`;
   }
 
   /**
@@ -202,7 +202,7 @@ export class StepRunner {
     const environment = this.#options.environment();
     const { flow } = environment;
     const { idempotencyKey, retry } = plan;
-    const what = resultName(plan.name);
+    const description = resultName(plan.name);
     let result = flow?.unstored.get(idempotencyKey);
     let tookMs = 0;
     if (result === undefined) {
@@ -213,10 +213,10 @@ export class StepRunner {
       const startedAt = environment.now();
       const elapsed = (): number => Math.max(0, environment.now() - startedAt);
       const note = (): void => this.note({ at: operation.at, name: plan.name, tookMs: elapsed() });
-      const slow = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
+      const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
       this.running += 1;
       try {
-        value = await this.#call(plan, environment, output);
+        value = await this.#callStepFunction(plan, environment, output);
         tookMs = elapsed();
       } catch (thrown) {
         tookMs = elapsed();
@@ -237,11 +237,11 @@ export class StepRunner {
           );
         return;
       } finally {
-        clearTimeout(slow);
+        clearTimeout(noteTimer);
         this.running -= 1;
       }
       try {
-        result = value === undefined ? null : JSON.stringify(encodeValue(value, what));
+        result = value === undefined ? null : JSON.stringify(encodeValue(value, description));
       } catch (error) {
         return execution.fail(error, operation); // the step has succeeded, so the handler must not take it for failed
       }
@@ -249,7 +249,7 @@ export class StepRunner {
       flow?.unstored.set(idempotencyKey, result);
       if (output.hasWritten) await publisher.flush();
     }
-    const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, what);
+    const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, description);
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {
       if (!isDurable) return;
@@ -259,15 +259,19 @@ export class StepRunner {
   }
 
   /** Calls the step's function within its scope, tracing span and time limit. */
-  #call({ name, run, idempotencyKey, timeoutMs }: StepPlan, environment: RunEnvironment, output: StepOutput): unknown {
+  #callStepFunction(
+    { name, run, idempotencyKey, timeoutMs }: StepPlan,
+    environment: RunEnvironment,
+    output: StepOutput,
+  ): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey }, () => {
-      const own = environment.signal.signal;
-      return (signal ??= timeout === null ? own : AbortSignal.any([own, timeout.signal]));
+      const runSignal = environment.signal.signal;
+      return (signal ??= timeout === null ? runSignal : AbortSignal.any([runSignal, timeout.signal]));
     });
     const trace = environment.flow?.trace ?? null;
-    const scoped = (): unknown => scopes.run({ runner: this, name, step, output, draws: 0 }, run, step);
+    const scoped = (): unknown => stepScopes.run({ runner: this, name, step, output, draws: 0 }, run, step);
     const call = (): Promise<unknown> =>
       environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
     if (timeout === null) return call();

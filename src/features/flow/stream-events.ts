@@ -81,15 +81,15 @@ export function messageStream<T>(
       yield [kept, event];
     }
   }
-  const final = async (): Promise<readonly ChunkEvent<T>[]> => {
+  const finalChunks = async (): Promise<readonly ChunkEvent<T>[]> => {
     let last: readonly ChunkEvent<T>[] = [];
     for await (const [kept] of follow()) last = kept;
     return last;
   };
   return {
     [Symbol.asyncIterator]: () => events()[Symbol.asyncIterator](),
-    chunks: async () => (await final()).map(({ data }) => data),
-    text: async () => (await final()).map(chunkText).join(''),
+    chunks: async () => (await finalChunks()).map(({ data }) => data),
+    text: async () => (await finalChunks()).map(chunkText).join(''),
     async *texts() {
       let text = '';
       for await (const [kept, added] of follow()) {

@@ -52,25 +52,25 @@ async function* readEvents(
   id: string,
   { after, agent, signal }: StreamOptions,
 ): AsyncGenerator<StreamEvent> {
-  const [first = 1, seen = -1] = after?.split('.').map(Number) ?? [];
+  const [firstBatch = 1, lastSeenIndex = -1] = after?.split('.').map(Number) ?? [];
   const stop = new StopToken();
   signal?.throwIfAborted();
   signal?.addEventListener('abort', stop.stop);
   try {
     let part = choosePart(id, await access.parts(id), agent);
-    if (after !== undefined && part.isComplete && first > (part.batches ?? 0))
+    if (after !== undefined && part.isComplete && firstBatch > (part.batches ?? 0))
       throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
     // `last` is the number of the last batch that was read. An empty page means that the message may have ended, so its state is
     // looked up, and `checked` remembers `last`. If the message has ended but its remaining batches are missing twice in a row,
     // the stream has expired.
-    for (let [last, checked] = [first - 1, -1]; ;) {
+    for (let [last, checked] = [firstBatch - 1, -1]; ;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
       for (const text of page ?? []) {
         last += 1;
         for (const [index, entry] of (JSON.parse(text) as StreamEntry[]).entries()) {
           signal?.throwIfAborted();
-          if (last > first || index > seen) yield toStreamEvent(entry, `${last}.${index}`);
+          if (last > firstBatch || index > lastSeenIndex) yield toStreamEvent(entry, `${last}.${index}`);
         }
       }
       signal?.throwIfAborted();

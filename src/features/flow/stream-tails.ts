@@ -46,7 +46,7 @@ export class StreamTails {
   async read({ id, agent, after }: StreamCursor, stop: StopToken): Promise<StreamPage | null> {
     const key = `${agent}/${id}`;
     while (!stop.isStopped) {
-      const tail = this.#tails.get(key) ?? this.#follow(key, id, agent);
+      const tail = this.#tails.get(key) ?? this.#createTail(key, id, agent);
       tail.usedAt = this.#port.now();
       // oxlint-disable-next-line no-await-in-loop -- once for each tail
       if (tail.ready !== null) await tail.ready;
@@ -79,7 +79,7 @@ export class StreamTails {
   }
 
   /** Creates a tail. It is registered before the actor is queried, so that it misses no commit meanwhile. */
-  #follow(key: string, id: string, agent: string): Tail {
+  #createTail(key: string, id: string, agent: string): Tail {
     const tail: Tail = { ready: null, last: 0, isOpen: true, recent: [], chars: 0, waiters: new Set(), usedAt: 0 };
     const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
     const load = async (): Promise<void> => {

@@ -70,7 +70,7 @@ export class StreamWriter {
   /** The positions of the steps that have written chunks and succeeded, but whose results the store has not confirmed. */
   readonly unstored: Set<number> = new Set();
   readonly #item: string;
-  readonly #all: StreamWriters;
+  readonly #writers: StreamWriters;
   readonly #queue: Published[] = [];
   #chars = 0;
   #batches = 0;
@@ -80,9 +80,9 @@ export class StreamWriter {
   #isUrgent = false;
   #isClosed = false;
 
-  constructor(item: string, all: StreamWriters) {
+  constructor(item: string, writers: StreamWriters) {
     this.#item = item;
-    this.#all = all;
+    this.#writers = writers;
   }
 
   /** Queues a write. Returns null if the buffer has space for more, and otherwise a promise that resolves when it has. */
@@ -109,37 +109,37 @@ export class StreamWriter {
   }
 
   async #sendAll(): Promise<void> {
-    const all = this.#all;
-    all.active += 1;
+    const writers = this.#writers;
+    writers.active += 1;
     await Promise.resolve(); // lets further writes of the same turn join the first batch
     while (this.#queue.length > 0) {
-      const startedAt = all.port.now();
+      const startedAt = writers.port.now();
       // oxlint-disable-next-line no-await-in-loop -- in order
       await this.#send(this.#takeBatch());
       if (this.#chars <= BUFFER_CHARS_MAX) {
         this.#spaceAvailable?.resolve();
         this.#spaceAvailable = null;
       }
-      const pauseMs = Math.max(PAUSE_MS, (all.active * 1000) / BATCHES_PER_SECOND_MAX);
-      const leftMs = Math.min(pauseMs, startedAt + pauseMs - all.port.now());
-      const pauses = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !this.#isUrgent && this.#chars < BATCH_CHARS_MAX;
+      const pauseMs = Math.max(PAUSE_MS, (writers.active * 1000) / BATCHES_PER_SECOND_MAX);
+      const leftMs = Math.min(pauseMs, startedAt + pauseMs - writers.port.now());
+      const shouldPause = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !this.#isUrgent && this.#chars < BATCH_CHARS_MAX;
       // oxlint-disable-next-line no-await-in-loop -- in order
-      if (pauses) await this.#pause(leftMs);
+      if (shouldPause) await this.#pause(leftMs);
     }
-    all.active -= 1;
+    writers.active -= 1;
     [this.#sending, this.#isUrgent] = [null, false];
   }
 
   #takeBatch(): Published[] {
     let chars = 0;
-    const over = this.#queue.findIndex((one) => (chars += estimateChars(one)) > BATCH_CHARS_MAX);
-    const batch = this.#queue.splice(0, over === -1 ? this.#queue.length : Math.max(1, over));
+    const firstExcess = this.#queue.findIndex((one) => (chars += estimateChars(one)) > BATCH_CHARS_MAX);
+    const batch = this.#queue.splice(0, firstExcess === -1 ? this.#queue.length : Math.max(1, firstExcess));
     for (const one of batch) this.#chars -= estimateChars(one);
     return batch;
   }
 
   async #send(batch: readonly Published[]): Promise<void> {
-    const { port, send } = this.#all;
+    const { port, send } = this.#writers;
     const entries = batch.flatMap(({ entry }) => entry ?? []);
     const text = `[${entries.join()}]`;
     const status = batch.findLast((one) => one.status !== undefined)?.status;
@@ -170,7 +170,7 @@ export class StreamWriter {
   async #pause(ms: number): Promise<void> {
     if (this.#isClosed) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#all.port.after(ms, resolve);
+    const cancel = this.#writers.port.after(ms, resolve);
     this.#endPause = resolve;
     await promise;
     this.#endPause = null;

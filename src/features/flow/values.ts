@@ -116,25 +116,26 @@ class ValueCopier {
       return Number.isNaN(value.getTime()) ? this.#refuse('is an invalid Date') : new Date(value.getTime());
     if (this.#ancestors.has(value)) this.#refuse('is a circular reference');
     if (this.#ancestors.add(value).size > JSON_DEPTH_MAX) this.#refuse(`is nested more than ${JSON_DEPTH_MAX} levels deep`);
-    const copy = this.#container(value);
+    const copy = this.#copyContainer(value);
     this.#ancestors.delete(value);
     return copy;
   }
 
-  #container(value: object): unknown {
-    if (Array.isArray(value)) return Array.from(value, (one, i) => this.#part(i, one));
-    if (types.isSet(value)) return new Set(Array.from(value, (one, i) => this.#part(i, one)));
-    if (types.isMap(value)) return new Map(Array.from(value, ([key, one], i) => [this.#part(i, key), this.#part(i, one)]));
+  #copyContainer(value: object): unknown {
+    if (Array.isArray(value)) return Array.from(value, (one, i) => this.#copyChild(i, one));
+    if (types.isSet(value)) return new Set(Array.from(value, (one, i) => this.#copyChild(i, one)));
+    if (types.isMap(value))
+      return new Map(Array.from(value, ([key, one], i) => [this.#copyChild(i, key), this.#copyChild(i, one)]));
     if (!isPlainObject(value)) {
       const name = String((value.constructor as { readonly name?: unknown } | undefined)?.name);
       return this.#refuse(`is an instance of ${name}; use ${name === 'Promise' ? 'await' : 'a plain object'}`);
     }
     const copy: Record<string, unknown> = {};
-    for (const [key, field] of Object.entries(value)) if (field !== undefined) setField(copy, key, this.#part(key, field));
+    for (const [key, field] of Object.entries(value)) if (field !== undefined) setField(copy, key, this.#copyChild(key, field));
     return copy;
   }
 
-  #part(key: string | number, value: unknown): unknown {
+  #copyChild(key: string | number, value: unknown): unknown {
     this.#path.push(key);
     const copy = this.copy(value);
     this.#path.pop();

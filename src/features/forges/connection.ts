@@ -17,7 +17,7 @@ const PAUSE_MS = 60_000;
 const HOURLY_SHARE_MAX = 0.08;
 const LOG_CHARACTERS_MAX = 6000;
 const PAGES_MAX = 2000;
-const GONE = [404, 410];
+const GONE_STATUSES = [404, 410];
 /**
  * The quotas that the services report in the headers `x-ratelimit-<quota>remaining` and `x-ratelimit-<quota>reset`. The value is
  * the remaining amount at or below which the quota counts as exhausted. It is 10,000 for Linear's complexity points, because one
@@ -44,7 +44,7 @@ export class Connection {
   readonly #authorization: (token: string) => string;
   readonly #hourlyShares = new Map<string, number>();
   #pausedUntil = 0;
-  #pauses = 0;
+  #consecutivePauses = 0;
 
   /** `name` identifies the service in error messages. */
   constructor(name: string, source: TokenSource, authorization: (token: string) => string) {
@@ -133,7 +133,7 @@ export class Connection {
     let response: Response;
     let text: string;
     try {
-      response = await this.#follow(new URL(url), { ...init, signal: timeout.signal }, token, isLog);
+      response = await this.#fetchWithRedirects(new URL(url), { ...init, signal: timeout.signal }, token, isLog);
       text = isLog && response.ok ? await readLogTail(response) : await response.text();
     } catch (error) {
       if (error instanceof ForgeError) throw error;
@@ -143,7 +143,7 @@ export class Connection {
       clearTimeout(timer);
     }
     const { status, headers } = response;
-    if (isLog && (response.ok || GONE.includes(status))) return { status, headers, text, json: null };
+    if (isLog && (response.ok || GONE_STATUSES.includes(status))) return { status, headers, text, json: null };
     if (!response.ok) text = text.replaceAll(token, '[token]');
     return this.#classify({ status, headers, text, json: parseJson(text) });
   }
@@ -152,7 +152,7 @@ export class Connection {
    * Sends a request and follows its redirects. The token only goes to the first origin, and only a log download may be redirected
    * to another.
    */
-  async #follow(first: URL, init: RequestInit, token: string, isLog: boolean): Promise<Response> {
+  async #fetchWithRedirects(first: URL, init: RequestInit, token: string, isLog: boolean): Promise<Response> {
     let url = first;
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
       const headers = new Headers(init.headers);
@@ -181,7 +181,7 @@ export class Connection {
           /rate limit|abuse detection/i.test(describeBody(json))));
     const waitMs = requestedWaitMs(headers, this.serverTimeMs, isLimited);
     if (isLimited || waitMs !== undefined) {
-      const pauseMs = Math.min(waitMs ?? PAUSE_MS * 2 ** this.#pauses++, HOUR_MS + PAUSE_MS);
+      const pauseMs = Math.min(waitMs ?? PAUSE_MS * 2 ** this.#consecutivePauses++, HOUR_MS + PAUSE_MS);
       this.#pausedUntil = Math.max(this.#pausedUntil, Date.now() + pauseMs);
     }
     if (isLimited) throw this.#rateLimitError();
@@ -189,7 +189,7 @@ export class Connection {
     if (status >= 500 || status === 408) throw this.error('unavailable', `is unavailable (${status})`, waitMs);
     if (json === undefined || (status >= 300 && status < 400))
       throw this.error('unavailable', `sent a response that is not JSON (${status}): check its address, and any proxy before it`);
-    this.#pauses = 0;
+    this.#consecutivePauses = 0;
     return reply;
   }
 

@@ -27,9 +27,10 @@ interface TimelineEvent extends GiteaText {
 export function giteaTickets(api: GiteaApi, label: string): Tracker {
   const isLabel = (each: { name: string } | null): boolean => each?.name.toLowerCase() === label.toLowerCase();
   const isActive = (issue: Issue): boolean => issue.state === 'open' && (issue.labels ?? []).some(isLabel);
-  const find = async (id: string): Promise<Issue | null> => (/^[1-9]\d*$/.test(id) ? api.find<Issue>(`/issues/${id}`) : null);
+  const findIssue = async (id: string): Promise<Issue | null> =>
+    /^[1-9]\d*$/.test(id) ? api.find<Issue>(`/issues/${id}`) : null;
 
-  async function describe(issue: Issue): Promise<Ticket> {
+  async function toTicket(issue: Issue): Promise<Ticket> {
     const path = `/issues/${issue.number}`;
     const events = await api.list<TimelineEvent>(`${path}/timeline`, { hasGaps: true });
     // The list is missing in a repository that has dependencies switched off.
@@ -61,9 +62,9 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
   const cache = new VersionCache<Issue>(
     ({ title, body, comments }) => [title, body, comments],
     async (issue) => {
-      const ticket = await describe(issue).catch(async (error: unknown) => {
+      const ticket = await toTicket(issue).catch(async (error: unknown) => {
         // Gitea answers 500 for the timeline of an issue that has just been deleted.
-        if ((await find(String(issue.number))) !== null) throw error;
+        if ((await findIssue(String(issue.number))) !== null) throw error;
         return null;
       });
       const blockers = ticket?.blockers ?? [];
@@ -81,18 +82,19 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
       return new Map(versions.map(([issue, version]) => [String(issue.number), version]));
     },
     async read(id) {
-      const issue = await find(id);
-      return issue === null || (issue.pull_request ?? null) !== null ? null : describe(issue);
+      const issue = await findIssue(id);
+      return issue === null || (issue.pull_request ?? null) !== null ? null : toTicket(issue);
     },
     async comment(id, key, markdown) {
       const body = markComment(key, markdown);
-      if ((await find(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
-      const own = (await api.comments(id)).find((each) => each.key === key);
-      if (own === undefined) await api.post(`/issues/${id}/comments`, { body });
-      else if (normalize(own.body) !== normalize(body)) await api.request('PATCH', `/issues/comments/${own.id}`, { body });
+      if ((await findIssue(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
+      const existingComment = (await api.comments(id)).find((each) => each.key === key);
+      if (existingComment === undefined) await api.post(`/issues/${id}/comments`, { body });
+      else if (normalize(existingComment.body) !== normalize(body))
+        await api.request('PATCH', `/issues/comments/${existingComment.id}`, { body });
     },
     async complete(id) {
-      if ((await find(id))?.state === 'open') await api.request('PATCH', `/issues/${id}`, { state: 'closed' });
+      if ((await findIssue(id))?.state === 'open') await api.request('PATCH', `/issues/${id}`, { state: 'closed' });
     },
   };
 }

@@ -95,8 +95,8 @@ export function openGitea(connection: Connection, server: string, repository: st
       const at = Date.parse(each.dismissed ? each.submitted_at : each.updated_at);
       const lines = each.comments_count === 0 ? [] : await api.get<LineComment[]>(`/pulls/${number}/reviews/${each.id}/comments`);
       for (const line of lines.toSorted((a, b) => a.id - b.id)) {
-        const place = { path: line.path, line: line.position || line.original_position };
-        texts.push([line, { ...place, at: Math.max(at, Date.parse(line.created_at)) }]);
+        const location = { path: line.path, line: line.position || line.original_position };
+        texts.push([line, { ...location, at: Math.max(at, Date.parse(line.created_at)) }]);
       }
       // Editing a review changes only its copy in the issue's timeline. This API returns the text as it was submitted, so no
       // editor is listed.
@@ -109,7 +109,7 @@ export function openGitea(connection: Connection, server: string, repository: st
     return texts.map(([text, fields]) => ({ ...toComment(text, edits), ...fields })).toSorted((a, b) => a.at - b.at);
   }
 
-  async function describe(pull: Pull): Promise<ForgePullRequest> {
+  async function toPullRequest(pull: Pull): Promise<ForgePullRequest> {
     return {
       number: pull.number,
       url: pull.html_url,
@@ -127,7 +127,7 @@ export function openGitea(connection: Connection, server: string, repository: st
       async (listed) => {
         // Gitea postpones the conflict check of an inactive pull request until that pull request is fetched individually.
         const pull = listed.mergeable ? listed : await api.get<Pull>(`/pulls/${listed.number}`);
-        const content = await describe(pull);
+        const content = await toPullRequest(pull);
         const isWaiting =
           (content.hasConflict === null && !pull.draft) ||
           content.checks.some(({ state }) => state === 'pending') ||
@@ -164,16 +164,16 @@ export function openGitea(connection: Connection, server: string, repository: st
     minimumIntervalMs: () => 0,
     tickets: (label) => giteaTickets(api, label),
     publish: (draft) => publish(writer, draft),
-    read: async (number) => describe(await api.get<Pull>(`/pulls/${number}`)),
+    read: async (number) => toPullRequest(await api.get<Pull>(`/pulls/${number}`)),
     async versions(prefix) {
       const account = await api.account();
       const open = await listOpen();
       for (const number of unmergeable.keys()) if (!open.some((pull) => pull.number === number)) unmergeable.delete(number);
-      const own = open.filter(
+      const ownPulls = open.filter(
         (pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorAccount(pull) === account),
       );
       if (!caches.has(prefix)) caches.set(prefix, createCache());
-      const versions = await caches.get(prefix)!.poll(own, connection.serverTimeMs);
+      const versions = await caches.get(prefix)!.poll(ownPulls, connection.serverTimeMs);
       return versionsByBranch(versions.map(([pull, version]) => [pull.head.label, version]));
     },
     async log(head, check) {

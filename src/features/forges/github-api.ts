@@ -23,7 +23,7 @@ export interface OctokitPackage {
 }
 
 /** A query's result, with the fraction of the hourly rate limit that it cost. */
-type Charged<T> = { readonly repository: T; readonly share: number };
+type QueryResultWithCost<T> = { readonly repository: T; readonly share: number };
 export type Actor = { readonly __typename: string; readonly login: string } | null;
 
 export interface GitHubText {
@@ -98,7 +98,7 @@ export class GitHubApi {
   }
 
   /** Selects from the repository. `parameters` declares further variables. */
-  async repository<T>(parameters: string, selection: string, variables: object): Promise<Charged<T>> {
+  async repository<T>(parameters: string, selection: string, variables: object): Promise<QueryResultWithCost<T>> {
     const { repository, rateLimit } = await this.query<{ repository: T; rateLimit: { cost: number; limit: number } | null }>(
       `query($owner: String!, $name: String!, ${parameters}) {
         repository(owner: $owner, name: $name) { ${selection} } rateLimit { cost limit } }`,

@@ -26,10 +26,10 @@ const EVENTS: List = [
   `... on LabeledEvent { actor ${ACTOR} label { name } } ... on RenamedTitleEvent { actor ${ACTOR} }`,
 ];
 
-const RECENT = `timelineItems(last: 20, itemTypes: [ISSUE_COMMENT, LABELED_EVENT, RENAMED_TITLE_EVENT]) { pageInfo { hasPreviousPage }
+const RECENT_EVENTS = `timelineItems(last: 20, itemTypes: [ISSUE_COMMENT, LABELED_EVENT, RENAMED_TITLE_EVENT]) { pageInfo { hasPreviousPage }
   nodes { ... on Node { id } ... on IssueComment { updatedAt viewerDidAuthor body } } }`;
 
-interface Polled {
+interface PolledIssue {
   readonly number: number;
   readonly updatedAt: string;
   readonly lastEditedAt: string | null;
@@ -39,17 +39,17 @@ interface Polled {
   };
 }
 
-interface Listed {
+interface IssueSummary {
   readonly number: number;
   readonly state: string;
   readonly repository: { readonly nameWithOwner: string };
 }
 
-interface Issue extends GitHubText, Listed {
+interface Issue extends GitHubText, IssueSummary {
   readonly title: string;
   readonly url: string;
   readonly labels: Page<{ name: string }> | null;
-  readonly blockedBy?: Page<Listed>;
+  readonly blockedBy?: Page<IssueSummary>;
   readonly timelineItems: Page<{ actor: Actor; label?: { name: string } }>;
   readonly comments: Page<GitHubText>;
 }
@@ -71,8 +71,8 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
   return {
     async versions() {
       const blockers = await ifDependencies('issueDependenciesSummary { blockedBy totalBlockedBy }');
-      const selection = `number title lastEditedAt ${RECENT} ${blockers}`;
-      const issues = await api.poll<Polled>(
+      const selection = `number title lastEditedAt ${RECENT_EVENTS} ${blockers}`;
+      const issues = await api.poll<PolledIssue>(
         `label ${label}`,
         ['issues', `labels: [${JSON.stringify(label)}]`, selection],
         withoutOwnComments,
@@ -110,13 +110,15 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       const selection = ['Issue', 'PullRequest'].map((type) => `... on ${type} { id ${select(COMMENTS)} }`).join(' ');
       const target = await api.find<Target>('issueOrPullRequest', id, `__typename ${selection}`);
       if (target === null) throw api.connection.error('refused', `has no issue ${id} in ${api.owner}/${api.name}`);
-      const own = (await api.all(target.id, target.__typename, COMMENTS, target.comments)).find((each) => ownKey(each) === key);
-      if (own === undefined) await api.request('POST', `/issues/${id}/comments`, { body });
-      else if (normalize(own.body) !== normalize(body))
-        await api.request('PATCH', `/issues/comments/${own.fullDatabaseId}`, { body });
+      const existingComment = (await api.all(target.id, target.__typename, COMMENTS, target.comments)).find(
+        (each) => ownKey(each) === key,
+      );
+      if (existingComment === undefined) await api.request('POST', `/issues/${id}/comments`, { body });
+      else if (normalize(existingComment.body) !== normalize(body))
+        await api.request('PATCH', `/issues/comments/${existingComment.fullDatabaseId}`, { body });
     },
     async complete(id) {
-      if ((await api.find<Listed>('issue', id, 'state'))?.state === 'OPEN')
+      if ((await api.find<IssueSummary>('issue', id, 'state'))?.state === 'OPEN')
         await api.request('PATCH', `/issues/${id}`, { state: 'closed', state_reason: 'completed' });
     },
   };
@@ -127,7 +129,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
  * `updatedAt`, so it is recomputed from the other changes. An issue whose timeline was not fetched completely is returned
  * unchanged.
  */
-function withoutOwnComments(issue: Polled): Polled {
+function withoutOwnComments(issue: PolledIssue): PolledIssue {
   const { nodes, pageInfo } = issue.timelineItems;
   if (pageInfo.hasPreviousPage) return issue;
   const others = nodes.filter((each) => ownKey({ viewerDidAuthor: false, body: '', ...each }) === undefined);

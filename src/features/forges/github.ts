@@ -22,7 +22,7 @@ const CHECKS: List = [
  * The fields that a poll hashes to detect changes. The id of the last check is included, so that a rerun of a CI job counts even
  * if its result is the same.
  */
-const POLLED = `number headRefName headRefOid isCrossRepository viewerDidAuthor mergeable totalCommentsCount reviewDecision
+const POLLED_FIELDS = `number headRefName headRefOid isCrossRepository viewerDidAuthor mergeable totalCommentsCount reviewDecision
   statusCheckRollup { contexts(last: 1) { nodes { ... on Node { id } }
     checkRunCountsByState { state count } statusContextCountsByState { state count } } }`;
 const REVIEW_STATES: Readonly<Record<string, Comment['review']>> = {
@@ -77,7 +77,7 @@ export function openGitHub(
 ): Omit<ForgeClient, 'gitEnvironment'> {
   const api = new GitHubApi(sdk, connection, server, repository);
 
-  async function get(number: number, selection: string): Promise<Pull> {
+  async function getPull(number: number, selection: string): Promise<Pull> {
     const pull = await api.find<Pull>('pullRequest', number, selection);
     if (pull === null) throw connection.error('refused', `has no pull request ${number} in ${repository}`);
     return pull;
@@ -148,14 +148,14 @@ export function openGitHub(
     tickets: (label) => githubTickets(api, label),
     publish: (draft) => publish(writer, draft),
     async versions(prefix) {
-      const open = await api.poll<Pull>(`branch ${prefix}`, ['pullRequests', '', POLLED]);
-      const own = open.filter(
+      const open = await api.poll<Pull>(`branch ${prefix}`, ['pullRequests', '', POLLED_FIELDS]);
+      const ownPulls = open.filter(
         ([pull]) => pull.headRefName.startsWith(prefix) && (!pull.isCrossRepository || pull.viewerDidAuthor),
       );
-      return versionsByBranch(own.map(([pull, version]) => [pull.headRefName, version]));
+      return versionsByBranch(ownPulls.map(([pull, version]) => [pull.headRefName, version]));
     },
     async read(number) {
-      const pull = await get(number, `id url state headRefOid mergeable ${select(COMMENTS)} ${select(REVIEWS)}`);
+      const pull = await getPull(number, `id url state headRefOid mergeable ${select(COMMENTS)} ${select(REVIEWS)}`);
       const checks = Array.from(await readChecks(pull.headRefOid), ([name, check]): CommitCheck => {
         const state = CHECK_STATES[check.state ?? check.conclusion ?? 'PENDING'] ?? 'failed';
         const summary = [check.description, check.title, check.summary].filter(Boolean).join('\n');
@@ -179,11 +179,11 @@ export function openGitHub(
         : null;
     },
     async merge(number, head) {
-      const pull = await get(number, 'state repository { viewerDefaultMergeMethod }');
+      const pull = await getPull(number, 'state repository { viewerDefaultMergeMethod }');
       if (pull.state !== 'OPEN') return pull.state === 'MERGED' ? null : 'the pull request is closed';
       const fields = { sha: head, merge_method: pull.repository.viewerDefaultMergeMethod.toLowerCase() };
       const { status, json } = await api.request('PUT', `/pulls/${number}/merge`, fields, [405, 409, 422]);
-      return status < 400 || (await get(number, 'state')).state === 'MERGED' ? null : describeBody(json);
+      return status < 400 || (await getPull(number, 'state')).state === 'MERGED' ? null : describeBody(json);
     },
   };
 }

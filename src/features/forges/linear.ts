@@ -34,13 +34,13 @@ const RELATIONS: List = ['inverseRelations', 'first: 50', RELATION];
  * The two queries of a poll. Linear charges for the number of nodes that a query could return, so nested pages are small, and
  * relations are only fetched for blocked issues.
  */
-const POLLED: List = [
+const POLLED_ISSUES: List = [
   'issues',
   'first: 250, filter: $filter',
   `identifier title description history(first: 1, orderBy: updatedAt) { nodes { updatedAt } }
    comments(first: ${COMMENTS_POLLED}, orderBy: updatedAt) { nodes { id updatedAt } }`,
 ];
-const BLOCKED: List = [
+const BLOCKED_ISSUES: List = [
   'issues',
   'first: 25, filter: $filter',
   `id identifier ${select(['inverseRelations', 'first: 5', RELATION])}`,
@@ -99,7 +99,7 @@ export function linearTickets(
    * By comment id: a hash of the text that Skein sent together with the text that Linear stored. Linear rewrites Markdown, so
    * comparing the two texts directly would not recognise an unchanged comment.
    */
-  const writes = new Map<string, string>();
+  const writtenCommentHashes = new Map<string, string>();
   let isTeamKnown = false;
 
   /** Runs a query, and adds its cost to `cost`. Returns null if an entity that it names does not exist. */
@@ -131,12 +131,12 @@ export function linearTickets(
     return result;
   }
 
-  async function find(id: string, selection: string): Promise<Issue | null> {
+  async function findIssue(id: string, selection: string): Promise<Issue | null> {
     const found = await tryQuery<{ issue: Issue }>(`query($id: String!) { issue(id: $id) { id trashed ${selection} } }`, { id });
     return found === null || found.issue.trashed === true ? null : found.issue;
   }
 
-  function all<Node>({ id }: Issue, list: List, first: Page<Node>, cost?: Cost): Promise<Node[]> {
+  function readAllPages<Node>({ id }: Issue, list: List, first: Page<Node>, cost?: Cost): Promise<Node[]> {
     const text = `query($id: String!, $after: String) { issue(id: $id) { page: ${select(list, true)} } }`;
     return collectNodes(
       async (after) => (await query<{ issue: { page: Page<Node> } }>(text, { id, after }, cost)).issue.page,
@@ -145,7 +145,7 @@ export function linearTickets(
   }
 
   async function readBlockers(issue: Issue, cost?: Cost): Promise<string[]> {
-    const relations = await all(issue, RELATIONS, issue.inverseRelations, cost);
+    const relations = await readAllPages(issue, RELATIONS, issue.inverseRelations, cost);
     return relations
       .flatMap(({ type, issue: other }) => (type === 'blocks' && isOpen(other) ? [other.identifier] : []))
       .toSorted();
@@ -172,9 +172,9 @@ export function linearTickets(
         const text = `query($filter: IssueFilter, $after: String) { ${select(list, true)} }`;
         return collectNodes(async (after) => (await query<{ issues: Page<Issue> }>(text, { filter, after }, cost)).issues);
       };
-      const issues = await listIssues(POLLED, active);
+      const issues = await listIssues(POLLED_ISSUES, active);
       const blockers = new Map<string, string[]>();
-      for (const issue of await listIssues(BLOCKED, { ...active, hasBlockedByRelations: { eq: true } }))
+      for (const issue of await listIssues(BLOCKED_ISSUES, { ...active, hasBlockedByRelations: { eq: true } }))
         blockers.set(issue.identifier, await readBlockers(issue, cost));
       connection.recordPoll('issues', Math.max(cost.requests, cost.complexity));
       return new Map(
@@ -184,10 +184,12 @@ export function linearTickets(
     async read(id) {
       const fields = `identifier title description url archivedAt state { type } team { key } user: creator ${USER} ${BOT}`;
       const lists = [LABELS, COMMENTS, HISTORY, RELATIONS].map((list) => select(list)).join(' ');
-      const issue = await find(id, `${fields} externalUser: externalUserCreator { id } ${lists}`);
+      const issue = await findIssue(id, `${fields} externalUser: externalUserCreator { id } ${lists}`);
       if (issue === null) return null;
-      const labels = (await all(issue, LABELS, issue.labels)).filter(({ name }) => name.toLowerCase() === label.toLowerCase());
-      const history = oldestFirst(await all(issue, HISTORY, issue.history));
+      const labels = (await readAllPages(issue, LABELS, issue.labels)).filter(
+        ({ name }) => name.toLowerCase() === label.toLowerCase(),
+      );
+      const history = oldestFirst(await readAllPages(issue, HISTORY, issue.history));
       const editors = history.flatMap((change) => [
         ...(change.toTitle !== null || change.updatedDescription === true ? [actionAccount(change)] : []),
         ...(change.descriptionUpdatedBy ?? []).map(userAccount),
@@ -204,7 +206,7 @@ export function linearTickets(
           isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
         labelledBy: labels.length === 0 ? '' : actionAccount(labelled),
         blockers: await readBlockers(issue),
-        comments: oldestFirst(await all(issue, COMMENTS, issue.comments))
+        comments: oldestFirst(await readAllPages(issue, COMMENTS, issue.comments))
           .filter((each) => !isOwn(each))
           .map((each) => ({ id: each.id, text: each.body, authors: [actionAccount(each)], at: Date.parse(each.createdAt) })),
         reference: `Closes ${issue.identifier}`,
@@ -212,24 +214,33 @@ export function linearTickets(
     },
     async comment(id, key, markdown) {
       const body = normalize(markdown);
-      const issue = await find(id, select(COMMENTS));
+      const issue = await findIssue(id, select(COMMENTS));
       if (issue === null) throw connection.error('refused', `has no issue ${id}`);
       const suffix = digest([issue.id, checkKey(key)]).slice(0, 12);
-      const own = (await all(issue, COMMENTS, issue.comments)).find((each) => isOwn(each) && each.id.endsWith(suffix));
-      if (own !== undefined && (normalize(own.body) === body || writes.get(own.id) === digest([body, own.body]))) return;
-      const commentId = own?.id ?? OWN_ID_PREFIX + randomUUID().slice(14, 24) + suffix;
-      const call = own === undefined ? 'commentCreate(input: $input)' : 'commentUpdate(id: $id, input: $input)';
-      const { comment } = await mutate<{ comment: LinearComment }>(
-        own === undefined ? '$input: CommentCreateInput!' : '$id: String!, $input: CommentUpdateInput!',
-        `${call} { success comment { body } }`,
-        own === undefined ? { input: { id: commentId, issueId: issue.id, body } } : { id: commentId, input: { body } },
+      const existingComment = (await readAllPages(issue, COMMENTS, issue.comments)).find(
+        (each) => isOwn(each) && each.id.endsWith(suffix),
       );
-      if (writes.size >= WRITES_REMEMBERED_MAX) writes.clear();
-      writes.set(commentId, digest([body, comment.body]));
+      if (
+        existingComment !== undefined &&
+        (normalize(existingComment.body) === body ||
+          writtenCommentHashes.get(existingComment.id) === digest([body, existingComment.body]))
+      )
+        return;
+      const commentId = existingComment?.id ?? OWN_ID_PREFIX + randomUUID().slice(14, 24) + suffix;
+      const call = existingComment === undefined ? 'commentCreate(input: $input)' : 'commentUpdate(id: $id, input: $input)';
+      const { comment } = await mutate<{ comment: LinearComment }>(
+        existingComment === undefined ? '$input: CommentCreateInput!' : '$id: String!, $input: CommentUpdateInput!',
+        `${call} { success comment { body } }`,
+        existingComment === undefined
+          ? { input: { id: commentId, issueId: issue.id, body } }
+          : { id: commentId, input: { body } },
+      );
+      if (writtenCommentHashes.size >= WRITES_REMEMBERED_MAX) writtenCommentHashes.clear();
+      writtenCommentHashes.set(commentId, digest([body, comment.body]));
     },
     async complete(id) {
       const completed = select(['states', 'first: 250, filter: { type: { eq: "completed" } }', 'id position']);
-      const issue = await find(id, `state { type } team { ${completed} }`);
+      const issue = await findIssue(id, `state { type } team { ${completed} }`);
       if (issue === null || !isOpen(issue)) return;
       const [state] = issue.team.states.nodes.toSorted((a, b) => a!.position - b!.position);
       if (!state) throw connection.error('refused', `has no completed state in the team of ${id}`);

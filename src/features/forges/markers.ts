@@ -42,13 +42,13 @@ export function mergeDescription(existing: Description | null, draft: Descriptio
 
   const found = BLOCK.exec(existing.body);
   if (found === null) {
-    const theirs = normalize(existing.body);
-    return { title: existing.title, body: theirs === '' || theirs === text ? block : `${existing.body}\n\n${block}` };
+    const existingBody = normalize(existing.body);
+    return { title: existing.title, body: existingBody === '' || existingBody === text ? block : `${existing.body}\n\n${block}` };
   }
-  const [whole, written, encodedTitle, inside] = found as unknown as [string, string, string, string];
-  const isEdited = digest(normalize(inside)) !== written;
+  const [whole, writtenHash, encodedTitle, inside] = found as unknown as [string, string, string, string];
+  const isEdited = digest(normalize(inside)) !== writtenHash;
   let replacement = block;
-  if (written === digest(text)) replacement = `${begin}${inside}<!-- skein:end -->`;
+  if (writtenHash === digest(text)) replacement = `${begin}${inside}<!-- skein:end -->`;
   else if (isEdited && normalize(inside) !== '')
     replacement += `\n\n---\n\nAn earlier description, as edited:\n\n${inside.trim()}`;
   const previousTitle = Buffer.from(encodedTitle, 'base64url').toString();

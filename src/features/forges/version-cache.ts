@@ -11,7 +11,7 @@ const CONCURRENCY = 4;
 /** Timestamps have whole seconds, so a second change within this time can leave the list entry unchanged. */
 export const TIMESTAMP_RESOLUTION_MS = 2000;
 
-export interface Reading {
+export interface ReadResult {
   /** Everything that the version covers. Null if the item has left the list. */
   readonly content: unknown;
   readonly isWaiting: boolean;
@@ -24,7 +24,7 @@ interface Listed {
   readonly updated_at: string;
 }
 
-interface Entry extends Omit<Reading, 'content'> {
+interface Entry extends Omit<ReadResult, 'content'> {
   readonly version: string | null;
   /**
    * A hash of the item's entry in the list. Null forces a reread at the next poll. It is used if the item has left the list, or
@@ -37,9 +37,9 @@ export class VersionCache<Item extends Listed> {
   /** By item number. The least recently read comes first. */
   readonly #entries = new Map<number, Entry>();
   readonly #fingerprint: (item: Item) => unknown;
-  readonly #read: (item: Item) => Promise<Reading>;
+  readonly #read: (item: Item) => Promise<ReadResult>;
 
-  constructor(fingerprint: (item: Item) => unknown, read: (item: Item) => Promise<Reading>) {
+  constructor(fingerprint: (item: Item) => unknown, read: (item: Item) => Promise<ReadResult>) {
     this.#fingerprint = fingerprint;
     this.#read = read;
   }
@@ -49,16 +49,16 @@ export class VersionCache<Item extends Listed> {
     const listed = new Map(items.map((item) => [item.number, item]));
     const stamp = (item: Item, dependsOn: readonly number[] = []): string =>
       digest([item.updated_at, this.#fingerprint(item), dependsOn.map((number) => listed.has(number))]);
-    const due = [...listed.values()].filter(({ number }) => !this.#entries.has(number));
+    const toRead = [...listed.values()].filter(({ number }) => !this.#entries.has(number));
     let [waiting, others] = [0, 0];
     for (const [number, entry] of this.#entries) {
       const item = listed.get(number);
       if (item === undefined) this.#entries.delete(number);
-      else if (entry.stamp !== stamp(item, entry.dependsOn)) due.push(item);
-      else if (entry.isWaiting ? waiting++ < WAITING_PER_POLL : others++ < OTHERS_PER_POLL) due.push(item);
+      else if (entry.stamp !== stamp(item, entry.dependsOn)) toRead.push(item);
+      else if (entry.isWaiting ? waiting++ < WAITING_PER_POLL : others++ < OTHERS_PER_POLL) toRead.push(item);
     }
-    const work = async (): Promise<void> => {
-      for (let item = due.shift(); item !== undefined; item = due.shift()) {
+    const readNextItems = async (): Promise<void> => {
+      for (let item = toRead.shift(); item !== undefined; item = toRead.shift()) {
         const { content, ...reading } = await this.#read(item);
         const isSettled = content !== null && nowMs - Date.parse(item.updated_at) >= TIMESTAMP_RESOLUTION_MS;
         this.#entries.delete(item.number);
@@ -69,7 +69,7 @@ export class VersionCache<Item extends Listed> {
         });
       }
     };
-    await Promise.all(Array.from({ length: CONCURRENCY }, work)).finally(() => due.splice(0));
+    await Promise.all(Array.from({ length: CONCURRENCY }, readNextItems)).finally(() => toRead.splice(0));
     return [...listed.values()].flatMap((item) => {
       const version = this.#entries.get(item.number)?.version ?? null;
       return version === null ? [] : [[item, version] as const];

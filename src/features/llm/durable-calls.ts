@@ -145,10 +145,10 @@ export class DurableCalls {
   /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
   async model<T>(call: ModelCall<T>): Promise<T> {
     const price = this.#findPrice(call.model);
-    const noted = this.#prompts.next(call.model, call.messages);
+    const promptRecord = this.#prompts.next(call.model, call.messages);
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
-      noteStepInput(this.#options.recordPrompts === false ? undefined : noted.messages, noted.model);
+      noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
       let chars = 0;
       const write = (chunk: string | object): Promise<void> => {
         chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
@@ -162,11 +162,11 @@ export class DurableCalls {
         const isReported = (usage.inputTokens ?? 0) + (usage.outputTokens ?? 0) + (usage.totalTokens ?? 0) > 0;
         if (!isReported)
           warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
-        spend(isReported ? usage : estimate(call.prompt, JSON.stringify(output).length));
+        spend(isReported ? usage : estimateUsage(call.prompt, JSON.stringify(output).length));
         return output;
       } catch (error) {
         // A provider bills an answer that was cut off but reports usage only at its end, so charge an estimate.
-        if (chars > 0) spend(estimate(call.prompt, chars));
+        if (chars > 0) spend(estimateUsage(call.prompt, chars));
         throw call.signal?.aborted !== true && isModelRetryable(error) ? error : notRetried(error);
       }
     };
@@ -203,7 +203,7 @@ export class DurableCalls {
   /** Runs a tool call that has been authorized. */
   async tool(
     call: ToolCall,
-    outer: AbortSignal | undefined,
+    callerSignal: AbortSignal | undefined,
     run: (signal: AbortSignal | undefined) => unknown,
   ): Promise<unknown> {
     const { id: toolCallId, name } = call;
@@ -212,15 +212,17 @@ export class DurableCalls {
     const attempt = async (step: Step): Promise<unknown> => {
       noteStepInput(() => parseToolValue(toJson(call.input)));
       try {
-        return storable(await toolSteps.run(step, run, combineSignals(step.signal, outer)));
+        return toStorable(await toolSteps.run(step, run, combineSignals(step.signal, callerSignal)));
       } catch (error) {
-        throw outer?.aborted !== true && isToolRetryable(error) ? error : notRetried(error);
+        throw callerSignal?.aborted !== true && isToolRetryable(error) ? error : notRetried(error);
       }
     };
     const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
     let output: unknown;
     try {
-      output = await (options === false ? run(outer) : this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options }));
+      output = await (options === false
+        ? run(callerSignal)
+        : this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options }));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
@@ -259,7 +261,7 @@ function toJson(value: unknown): Json {
 /**
  * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
  */
-function storable(output: unknown): unknown {
+function toStorable(output: unknown): unknown {
   try {
     if (output !== undefined) encodeValue(output, 'the output');
     return output;
@@ -273,7 +275,7 @@ function storable(output: unknown): unknown {
   }
 }
 
-function estimate(prompt: unknown, outputChars: number): ModelUsage {
+function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {
   const tokens = (chars: number): number => Math.ceil(chars / CHARS_PER_TOKEN);
   const withoutFiles = (key: string, value: unknown): unknown => (key === 'data' || key === 'image' ? undefined : value);
   return { inputTokens: tokens(JSON.stringify(prompt, withoutFiles).length), outputTokens: tokens(outputChars) };

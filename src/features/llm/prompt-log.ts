@@ -31,32 +31,32 @@ export class PromptLog {
     const { system = [], other = [] } = Object.groupBy(prompt, (item) => (messageRole(item) === 'system' ? 'system' : 'other'));
     const earlier = other.findLastIndex((item) => messageRole(item) === 'assistant') + 1;
     const instructions = JSON.stringify(modelParts(system));
-    const fresh = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...other.slice(earlier)];
+    const newItems = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...other.slice(earlier)];
     this.#instructions = instructions;
-    return { model: { name, thread: this.#thread, earlier }, messages: () => bounded(fresh) };
+    return { model: { name, thread: this.#thread, earlier }, messages: () => limitMessages(newItems) };
   }
 }
 
 /** Limits the recorded messages to `PROMPT_CHARS_MAX`. It prefers the newest, and notes what it leaves out. */
-function bounded(items: readonly unknown[]): ModelMessage[] {
+function limitMessages(items: readonly unknown[]): ModelMessage[] {
   const messages: ModelMessage[] = [];
-  let room = PROMPT_CHARS_MAX;
+  let charsLeft = PROMPT_CHARS_MAX;
   for (const [done, item] of items.toReversed().entries()) {
-    const message = { role: messageRole(item), parts: modelParts(item).flatMap(clipped) };
-    if ((room -= JSON.stringify(message).length) < 0)
-      return [{ role: message.role, parts: [omitted(`${items.length - done} of the messages`)] }, ...messages];
+    const message = { role: messageRole(item), parts: modelParts(item).flatMap(truncatePart) };
+    if ((charsLeft -= JSON.stringify(message).length) < 0)
+      return [{ role: message.role, parts: [omissionNotice(`${items.length - done} of the messages`)] }, ...messages];
     if (message.parts.length > 0) messages.unshift(message);
   }
   return messages;
 }
 
-function clipped(part: ModelPart): ModelPart[] {
+function truncatePart(part: ModelPart): ModelPart[] {
   const { length } = 'text' in part ? part.text : JSON.stringify(part.value);
   if (length <= PART_CHARS_MAX) return [part];
-  if (!('text' in part)) return [omitted(`${length} characters from ${part.name}`)];
-  return [{ ...part, text: part.text.slice(0, PART_CHARS_MAX) }, omitted(`${length - PART_CHARS_MAX} more characters`)];
+  if (!('text' in part)) return [omissionNotice(`${length} characters from ${part.name}`)];
+  return [{ ...part, text: part.text.slice(0, PART_CHARS_MAX) }, omissionNotice(`${length - PART_CHARS_MAX} more characters`)];
 }
 
-function omitted(what: string): ModelPart {
+function omissionNotice(what: string): ModelPart {
   return { type: 'omitted', text: `Sent to the model, but too long to record: ${what}.` };
 }

@@ -58,9 +58,9 @@ export function engineProblem(store: Register | null, quorum: number): string | 
   return `the realm's JetStream stream has ${store.replicas} ${store.replicas === 1 ? 'replica' : 'replicas'}, fewer than the quorum of ${quorum}: use a cluster of ${quorum > 3 ? 5 : 3} NATS servers and raise the stream's replicas, or choose paxos`;
 }
 
-function awaitStoreCall<T>(ask: (done: (error: RegisterError | null, answer: T | null) => void) => void): Promise<T | null> {
+function awaitStoreCall<T>(call: (done: (error: RegisterError | null, answer: T | null) => void) => void): Promise<T | null> {
   return new Promise((resolve, reject) =>
-    ask((error, answer) => {
+    call((error, answer) => {
       if (error === null) resolve(answer);
       else reject(new ActivityError(error.message, { retryable: true, cause: error }));
     }),

@@ -46,17 +46,17 @@ export class Proposals {
   }
 
   /** Stores the proposal and returns its id. */
-  async propose(said: memory.LearnRequest, options: ConsensusOptions, agent: string): Promise<string> {
-    checkArgument('learnWithConsensus', 'said', said, is.object);
+  async propose(content: memory.LearnRequest, options: ConsensusOptions, agent: string): Promise<string> {
+    checkArgument('learnWithConsensus', 'said', content, is.object);
     checkOptions<ConsensusOptions>('learnWithConsensus', options, RULES);
     const { replaces, idempotencyKey } = options;
-    const { scope = 'universal', links = [] } = said;
+    const { scope = 'universal', links = [] } = content;
     checkArgument('learnWithConsensus', 'scope', scope, is.oneOf('universal'));
     checkArgument('learnWithConsensus', 'links', links, is.listOf(is.object));
     const disconnected = this.#connectionProblem(this.#group());
     if (disconnected !== null) throw new MemoryRefused('invalid', `nothing was proposed: ${disconnected}`);
-    if (replaces !== undefined) await this.#checkReplaced(said, replaces);
-    const request = { ...said, scope, links: replaces === undefined ? links : [...links, { kind: REPLACES, to: replaces }] };
+    if (replaces !== undefined) await this.#checkReplaced(content, replaces);
+    const request = { ...content, scope, links: replaces === undefined ? links : [...links, { kind: REPLACES, to: replaces }] };
     // Send the request directly instead of through `learn`, which would also wait for other replicas to hold the write. If that
     // wait failed, the caller would never get the proposal's id.
     const answer = await this.#parts.requests.say(memory.LearnIntent, request, agent, idempotencyKey);
@@ -73,7 +73,7 @@ export class Proposals {
     const start = performance.now();
     /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
-      const status = await this.#ask<ProposalStatus | null>({ ask: 'standing', id });
+      const status = await this.#queryActor<ProposalStatus | null>({ ask: 'standing', id });
       if (status === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
       const waited = performance.now() - start;
       // Also wait for the stored record to show the agreement. `recall` reads that record, which can lag a few turns behind the
@@ -133,7 +133,7 @@ export class Proposals {
     const known = this.#parts.records.engram(id);
     if (known?.scope === 'universal' && !known.proposed && questionKey(known) === question) return;
     // The `chain` query lists every memory that was ever decided for the question.
-    if ((await this.#ask<readonly string[]>({ ask: 'chain', question })).includes(id)) return;
+    if ((await this.#queryActor<readonly string[]>({ ask: 'chain', question })).includes(id)) return;
     throw new MemoryRefused('not-found', `this member knows no agreed memory ${id} about "${subject}", so it cannot be replaced`);
   }
 
@@ -158,7 +158,7 @@ export class Proposals {
     return isAlone ? 'the process that has the memory open is not connected to the other members' : null;
   }
 
-  #ask<T>(question: MemoryQuestion): Promise<T> {
+  #queryActor<T>(question: MemoryQuestion): Promise<T> {
     return this.#parts.host.ask(memory.MEMORY_ROOM, question) as Promise<T>;
   }
 }

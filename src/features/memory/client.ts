@@ -71,7 +71,7 @@ export class Memory {
   readonly agent: string;
   readonly #host: MemoryHost;
   /** The connection to the shared store, or null if there is none. */
-  readonly #link: Pick<StoreLink, 'sync' | 'flush'> | null;
+  readonly #sharedStore: Pick<StoreLink, 'sync' | 'flush'> | null;
   readonly #consistency: Consistency;
   readonly #index: { close(): void };
   readonly #metrics: Metrics;
@@ -79,17 +79,17 @@ export class Memory {
   readonly #records: MemoryRecords;
   readonly #config: Partial<MemoryConfig>;
   readonly #requests: MemoryRequests;
-  readonly #settled: () => Promise<void>;
+  readonly #cleanUpAfterClose: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
   readonly #scrubNow: () => Promise<void>;
   /** Lists the `ctx.learn` requests of handlers that have not been stored as memories yet. */
-  readonly #unlearned: () => Promise<readonly PendingLearnRequest[]>;
+  readonly #pendingLearns: () => Promise<readonly PendingLearnRequest[]>;
   readonly #home: string;
   /** Implements import and export. */
   readonly #transfers: TransferStore;
   readonly #proposals: Proposals;
   /** Calls from other processes that are in progress. */
-  readonly #served = new Set<Promise<unknown>>();
+  readonly #forwardedCalls = new Set<Promise<unknown>>();
   #closing: Promise<void> | null = null;
 
   constructor(
@@ -112,15 +112,15 @@ export class Memory {
       readonly settled: () => Promise<void>;
     },
   ) {
-    this.#settled = opened.settled;
+    this.#cleanUpAfterClose = opened.settled;
     this.#scrubbed = opened.scrubbed;
     this.#scrubNow = opened.scrubNow;
-    this.#unlearned = opened.plan.unlearned ?? (() => readPendingLearns(pendingDirectory(opened.plan.home, identity.name)));
+    this.#pendingLearns = opened.plan.unlearned ?? (() => readPendingLearns(pendingDirectory(opened.plan.home, identity.name)));
     this.#home = opened.plan.home;
     this.identity = identity;
     this.agent = agent;
     this.#host = opened.host;
-    this.#link = opened.link;
+    this.#sharedStore = opened.link;
     this.#consistency = { ...opened.plan.consistency };
     this.#index = opened.index;
     this.#metrics = opened.metrics;
@@ -289,7 +289,11 @@ export class Memory {
   forget(ids: readonly string[], reason?: string): Promise<Erasure> {
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
     const say = (data: Payload<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
-    return forgetMemories({ home: this.#home, records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
+    return forgetMemories(
+      { home: this.#home, records: this.#records, say, finished, unlearned: this.#pendingLearns },
+      ids,
+      reason,
+    );
   }
 
   /**
@@ -602,12 +606,12 @@ export class Memory {
 
   /** Syncs with the `redis` server, or with the cluster's database, and rejects if that fails. Without either it does nothing. */
   async syncStore(): Promise<void> {
-    await this.#link?.sync();
+    await this.#sharedStore?.sync();
   }
 
   /** @internal Like `syncStore`, but syncs only if this replica has operations that the shared store lacks. */
   async flushStore(): Promise<void> {
-    await this.#link?.flush();
+    await this.#sharedStore?.flush();
   }
 
   /** Routes messages for the peer's agent to that peer. */
@@ -671,20 +675,20 @@ export class Memory {
   async serve<T>(run: () => Promise<T>): Promise<{ readonly value: T } | null> {
     if (this.#closing !== null) return null;
     const call = run();
-    this.#served.add(call);
+    this.#forwardedCalls.add(call);
     try {
       return { value: await call };
     } catch (error) {
       if (this.#closing !== null && error instanceof ClosedError) return null;
       throw error;
     } finally {
-      this.#served.delete(call);
+      this.#forwardedCalls.delete(call);
     }
   }
 
   async #close(): Promise<void> {
-    if (this.#served.size > 0) {
-      await Promise.race([Promise.allSettled(this.#served), sleep(DRAIN_MS, null, { ref: false })]);
+    if (this.#forwardedCalls.size > 0) {
+      await Promise.race([Promise.allSettled(this.#forwardedCalls), sleep(DRAIN_MS, null, { ref: false })]);
       await sleep(0); // let their replies be written
     }
     this.#transfers.close();
@@ -693,7 +697,7 @@ export class Memory {
     );
     await this.#host.close();
     this.#index.close();
-    await this.#settled();
+    await this.#cleanUpAfterClose();
   }
 }
 

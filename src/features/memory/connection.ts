@@ -148,14 +148,14 @@ class Connection {
   }
 
   holder(): Promise<Holder> {
-    return this.#track(async () => (await this.#linked()).holder);
+    return this.#track(async () => (await this.#currentLink()).holder);
   }
 
   call(method: string, args: readonly unknown[]): Promise<unknown> {
     return this.#track(async () => {
       /* oxlint-disable no-await-in-loop -- sequential retries */
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-        const linking = this.#linked();
+        const linking = this.#currentLink();
         const answered = await (await linking).call(method, args).catch((error: unknown) => {
           if (attempt === 0 || !(error instanceof MemoryRefused) || error.reason !== 'not-found') throw error;
           throw new MemoryRefused(error.reason, `${error.message} (an interrupted attempt of this call may have succeeded)`);
@@ -193,7 +193,7 @@ class Connection {
     return call;
   }
 
-  #linked(): Promise<Link> {
+  #currentLink(): Promise<Link> {
     return (this.#link ??= this.#connect().then(
       (link) => {
         this.#agent ??= link.holder.agent;

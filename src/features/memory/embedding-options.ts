@@ -64,7 +64,7 @@ const RULES = {
 /** `TUNING` keeps the rules that also apply to a local model: the timeout and the prefixes. */
 const { url: _url, model: _model, apiKey: _apiKey, usdPerMillionTokens: _price, ...TUNING } = RULES;
 const isLocalModel = (value: unknown): boolean => value === true || is.text(value, '') === null;
-const aLocal = is.shape<LocalEmbeddings>({
+const localEmbeddingsRule = is.shape<LocalEmbeddings>({
   ...TUNING,
   local: is.required(is.rule('true, the name of a model or a folder', isLocalModel)),
 });
@@ -83,7 +83,7 @@ export const anEmbeddings: OptionRule = (value, name) => {
   if (value === false || isModel(value)) return null;
   if (typeof value !== 'object' || value === null || value instanceof URL || 'doGenerate' in value)
     return `"${name}" must be { url, model }, { local }, an AI SDK embedding model or false`;
-  if ('local' in value) return aLocal(value, name);
+  if ('local' in value) return localEmbeddingsRule(value, name);
   const problem = is.shape<EmbeddingsOptions>(RULES)(value, name);
   if (problem !== null) return problem;
   const { url, model, apiKey } = value as EmbeddingsOptions;

@@ -49,11 +49,15 @@ interface Eraser {
   readonly unlearned: () => Promise<readonly PendingLearnRequest[]>;
 }
 
-export async function forgetMemories(eraser: Eraser, given: readonly string[], reason: string | undefined): Promise<Erasure> {
+export async function forgetMemories(
+  eraser: Eraser,
+  requestedIds: readonly string[],
+  reason: string | undefined,
+): Promise<Erasure> {
   const anId = is.rule('a memory id', (value) => typeof value === 'string' && ID.test(value));
-  checkArgument('forget', 'ids', given, is.listOf(anId));
+  checkArgument('forget', 'ids', requestedIds, is.listOf(anId));
   const { records, say, finished } = eraser;
-  const ids = [...new Set(given)];
+  const ids = [...new Set(requestedIds)];
   const texts = new Map(ids.map((id) => [id, records.engram(id)?.text ?? null]));
   const erased: string[] = [];
   const missing: string[] = [];
@@ -68,20 +72,20 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
   }
   await finished();
   const reports = erased.map((id) => erasureReport(records, id));
-  const isLeft = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
-  const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(isLeft).map((each) => [each.id, each]));
+  const stillExists = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
+  const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(stillExists).map((each) => [each.id, each]));
   const erasedTexts = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
   // Also remove the text from memories that have only been proposed.
   await removeProposals(eraser.home, textMatcher([...erasedTexts.values()]));
   const pending = await pendingWithText(eraser, erasedTexts);
-  const repeated = idsWithText(records, [...erasedTexts.values()]);
+  const sameTextIds = idsWithText(records, [...erasedTexts.values()]);
   return {
     erased,
     copies: reports.reduce((sum, { copies }) => sum + copies, 0),
     missing,
     kept: [...kept.values(), ...pending],
     recipients: [...new Set(reports.flatMap(({ recipients }) => recipients))],
-    sameText: repeated.filter((id) => !kept.has(id)),
+    sameText: sameTextIds.filter((id) => !kept.has(id)),
   };
 }
 

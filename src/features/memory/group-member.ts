@@ -30,9 +30,9 @@ export function withGroup(
     return { group, options: peers === undefined && bus === undefined && !brief ? { ...given, peers: 'machine' } : given };
   if (group.protocol !== 'raft') return { group, options: given };
   // For Raft, the JetStream stream needs 1, 3 or 5 replicas to cover the quorum.
-  const copies = group.quorum > 3 ? 5 : group.quorum > 1 ? 3 : 1;
-  const place = typeof nats === 'string' ? { servers: nats } : nats;
-  return { group, options: { ...given, nats: { ...place, copies: place.copies ?? copies } } };
+  const streamReplicas = group.quorum > 3 ? 5 : group.quorum > 1 ? 3 : 1;
+  const natsOptions = typeof nats === 'string' ? { servers: nats } : nats;
+  return { group, options: { ...given, nats: { ...natsOptions, copies: natsOptions.copies ?? streamReplicas } } };
 }
 
 /**

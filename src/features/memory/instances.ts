@@ -36,15 +36,15 @@ interface Announcement {
  * watching.
  */
 export async function followInstances(
-  opened: Memory,
+  memory: Memory,
   register: Register,
   records: RecordSource,
   { home, config, nats }: MemoryOptions,
 ): Promise<() => void> {
-  const { address, keys } = opened.identity;
-  const scopes = [`agent/${opened.agent.slice(opened.agent.indexOf('/') + 1)}`, 'universal'];
+  const { address, keys } = memory.identity;
+  const scopes = [`agent/${memory.agent.slice(memory.agent.indexOf('/') + 1)}`, 'universal'];
   const own = {
-    agent: createHash('sha256').update(opened.agent).digest('hex'),
+    agent: createHash('sha256').update(memory.agent).digest('hex'),
     address,
     key: hex(keys.publicKey),
     region: config?.region ?? null,
@@ -56,7 +56,7 @@ export async function followInstances(
     (queue = queue
       .then(() => (isStopped ? undefined : task()))
       .catch((error: unknown) => {
-        if (!isStopped) warn(`the memory of ${opened.agent} cannot sync with its other instances: ${errorMessage(error)}`);
+        if (!isStopped) warn(`the memory of ${memory.agent} cannot sync with its other instances: ${errorMessage(error)}`);
       }));
 
   const announce = async (): Promise<void> => {
@@ -68,12 +68,12 @@ export async function followInstances(
     if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) announced = value;
   };
 
-  const adopt = async (other: Announcement): Promise<void> => {
+  const addReplica = async (other: Announcement): Promise<void> => {
     if (other.agent !== own.agent || other.address === address) return;
     if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
     for (const [i, scope] of scopes.entries()) {
       // oxlint-disable-next-line no-await-in-loop -- each is one commit
-      await opened.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
+      await memory.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
         // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
         if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
       });
@@ -81,7 +81,7 @@ export async function followInstances(
   };
 
   const unwatch = register.watch(PREFIX, ({ value }) => {
-    if (value !== null) void enqueue(() => adopt(JSON.parse(value) as Announcement));
+    if (value !== null) void enqueue(() => addReplica(JSON.parse(value) as Announcement));
   });
   // Announce again periodically, because a sync with a third replica adds authors that the other instances must accept too.
   const timer = setInterval(() => void enqueue(announce), REFRESH_MS).unref();

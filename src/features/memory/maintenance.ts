@@ -93,7 +93,7 @@ function holderProcessId(options: MemoryOptions): number | null {
  * Waits until no process has the memory open. Call it before reading the keys, for two reasons: reading them with a passphrase
  * encrypts a signing key that was not encrypted yet, and a process that closes the memory can rotate them.
  */
-function whenClosed(options: MemoryOptions): Promise<void> {
+function waitUntilClosed(options: MemoryOptions): Promise<void> {
   const check = async (): Promise<void> => {
     const pid = isStored(options) ? holderProcessId(options) : null;
     if (pid !== null) throw new StoreError('busy', `the memory in ${options.home} is in use by process ${pid}: close it first`);
@@ -107,7 +107,7 @@ function isStored({ home, host }: MemoryOptions): boolean {
 
 /** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
 export async function rekeyMemory(options: MemoryOptions, passphrase: string | null): Promise<void> {
-  await whenClosed(options);
+  await waitUntilClosed(options);
   const identity = await memoryIdentity(options);
   const keys = encryptionKeys(options);
   if (keys === null)
@@ -129,7 +129,7 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
       'invalid',
       `${scope} is not another agent's private scope: erase its memories individually with skein memory forget ID`,
     );
-  await whenClosed(options);
+  await waitUntilClosed(options);
   const identity = await memoryIdentity(options);
   const { crypto } = await openCrypto();
   const records = committedRecords(options);
@@ -156,7 +156,7 @@ export async function purgeAndRotate(
   const sealing = keys === null ? null : { keys, segmentOf: encryptionSegment };
   // To purge only markers from an unencrypted store, no other record has to be rewritten, so the large tables are not read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
-  const unread = keys === null && shouldDrop === isErasureMark ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
+  const skippedTables = keys === null && shouldDrop === isErasureMark ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
   await renewStore(
     { path: join(home, 'hosts', host, 'store.db'), realm, host },
     sealing,
@@ -175,7 +175,7 @@ export async function purgeAndRotate(
       used.delete(VECTOR_SEGMENT);
       return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
     },
-    unread,
+    skippedTables,
   );
 }
 

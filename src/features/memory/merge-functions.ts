@@ -72,12 +72,12 @@ function verdictProblem(verdict: unknown, { id, sides }: memory.ConflictToMerge)
 function guardedRule(kind: string, custom: CustomRule): CustomRule {
   if (guardedRules.has(custom)) return custom;
   const failed = new Set<string>();
-  const rule: CustomRule = (answers) => {
-    const key = answers.map(({ dot }) => dot).join();
+  const rule: CustomRule = (revisions) => {
+    const key = revisions.map(({ dot }) => dot).join();
     if (failed.has(key)) return '';
     let problem: string;
     try {
-      const text: unknown = runInNewContext('run()', { run: () => custom(answers) }, { timeout: RULE_MS });
+      const text: unknown = runInNewContext('run()', { run: () => custom(revisions) }, { timeout: RULE_MS });
       if (typeof text === 'string' && text.trim() !== '' && text.length <= memory.TEXT_CHARS_MAX) return text;
       if (text instanceof Promise) text.catch(() => {});
       problem = `it returned ${describeValue(text)} instead of a text of 1 to ${memory.TEXT_CHARS_MAX} characters`;

@@ -38,7 +38,7 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
 export class Wait {
   readonly #options: MemoryOptions;
   readonly #start = performance.now();
-  #progress = this.#start;
+  #extendedAt = this.#start;
   #pid: number | null = null;
 
   constructor(options: MemoryOptions) {
@@ -48,9 +48,9 @@ export class Wait {
   /** Sleeps until the next attempt. Returns false if the time is up. */
   async pause(isHolderBrief: boolean): Promise<boolean> {
     const [now, pid] = [performance.now(), holderPid(this.#options)];
-    if (isHolderBrief || pid !== this.#pid) this.#progress = now;
+    if (isHolderBrief || pid !== this.#pid) this.#extendedAt = now;
     this.#pid = pid;
-    if (now - this.#progress > HOLDER_MS || now - this.#start > TOTAL_MS) return false;
+    if (now - this.#extendedAt > HOLDER_MS || now - this.#start > TOTAL_MS) return false;
     await sleep(RETRY_MS);
     return true;
   }

@@ -116,7 +116,7 @@ const CONFIG: OptionRules<MemoryConfig> = {
   listeners: is.listOf(is.string),
   askFor: duration,
   handler: is.boolean,
-  quota: is.shape({ operations: is.rule('a number', isNumber), bytes: is.rule('a number', isNumber) }),
+  quota: is.shape({ operations: is.rule('a number', isNonNegative), bytes: is.rule('a number', isNonNegative) }),
   retention: is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value)),
   evictAfter: duration,
   voters: is.listOf(is.text),
@@ -130,7 +130,7 @@ const RULES: OptionRules<MemoryOptions> = {
   home: is.required(is.path),
   agent: is.text,
   realm: is.text,
-  host: is.rule('a name that stays inside the state directory', (value) => typeof value === 'string' && isInside(value)),
+  host: is.rule('a name that stays inside the state directory', (value) => typeof value === 'string' && isSafeHostName(value)),
   config: is.shape<MemoryConfig>(CONFIG),
   peers: is.oneOf('machine', 'none'),
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
@@ -181,11 +181,11 @@ function isRedisUrl(value: unknown): boolean {
   return typeof value === 'string' && /^rediss?:\/\//.test(value) && (URL.parse(value)?.hostname ?? '') !== '';
 }
 
-function isNumber(value: unknown): boolean {
+function isNonNegative(value: unknown): boolean {
   return typeof value === 'number' && value >= 0;
 }
 
 /** Whether a host name is safe to use in file names within the state directory. */
-function isInside(host: string): boolean {
+function isSafeHostName(host: string): boolean {
   return host !== '' && !host.includes('\0') && !host.split('/').includes('..');
 }

@@ -17,7 +17,7 @@ import type { MemoryOptions } from './options.ts';
 const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
 const ANSWER_MS = 600_000; // an erasure rewrites files
 const PART_BYTES = 45_000; // stays below the socket's limit for one request in base64
-const UPLOAD_KEPT_MS = 60_000;
+const UPLOAD_EXPIRY_MS = 60_000;
 
 /**
  * The methods of `Memory` that can be called remotely. Their arguments and results are JSON. A call is retried if the holder
@@ -161,18 +161,19 @@ export async function findHolder(options: MemoryOptions, wanted = false): Promis
 /** Runs one call in the process that has the memory open. */
 export async function callHolder(options: MemoryOptions, method: string, args: readonly unknown[]): Promise<CallResult> {
   const [store, proof] = [memoryStorePath(options), proofFor(options)];
-  const ask = async (request: object): Promise<CallResult> =>
+  const sendRequest = async (request: object): Promise<CallResult> =>
     parseCallResult(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
   // Drop trailing undefined arguments, which JSON would turn into null.
   const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1);
   const bytes = Buffer.from(JSON.stringify(given));
-  if (bytes.length <= PART_BYTES) return ask({ method, args: given });
+  if (bytes.length <= PART_BYTES) return sendRequest({ method, args: given });
   const upload = randomUUID();
   for (let at = 0; at < bytes.length; at += PART_BYTES) {
     // oxlint-disable-next-line no-await-in-loop -- the parts must arrive in order
-    if ((await ask({ method: 'upload', upload, part: bytes.toString('base64', at, at + PART_BYTES) })) === null) return null;
+    if ((await sendRequest({ method: 'upload', upload, part: bytes.toString('base64', at, at + PART_BYTES) })) === null)
+      return null;
   }
-  return ask({ method, upload, part: Math.ceil(bytes.length / PART_BYTES) });
+  return sendRequest({ method, upload, part: Math.ceil(bytes.length / PART_BYTES) });
 }
 
 /** Reassembles arguments that are too large for one request. */
@@ -182,7 +183,7 @@ class Uploads {
   add(id: string, part: string): number {
     const upload = this.#pending.get(id) ?? {
       parts: [],
-      expiry: setTimeout(() => this.#pending.delete(id), UPLOAD_KEPT_MS).unref(),
+      expiry: setTimeout(() => this.#pending.delete(id), UPLOAD_EXPIRY_MS).unref(),
     };
     this.#pending.set(id, upload);
     upload.expiry.refresh();

@@ -54,7 +54,7 @@ export class StreamBus {
   readonly #isPrivate: boolean;
   readonly #sinks: Map<string, FrameSink> = new Map();
   /** The messages that arrived over a stream. */
-  readonly #carried: WeakSet<Envelope> = new WeakSet();
+  readonly #fromStreams: WeakSet<Envelope> = new WeakSet();
   readonly #onClose: (() => void)[] = [];
   /** The host's own bus. `#inbound` delivers the messages from streams to the same receivers. */
   #base: (Bus & Membership) | null = null;
@@ -103,7 +103,7 @@ export class StreamBus {
 
   /** Whether a message came over a stream. Such a message has no signature, because access to the stream is the credential. */
   carries(envelope: Envelope): boolean {
-    return this.#carried.has(envelope);
+    return this.#fromStreams.has(envelope);
   }
 
   connect({ own, peer, isAlias }: Route, sink: FrameSink): Connection {
@@ -125,7 +125,7 @@ export class StreamBus {
         const read = bytes[0] === CLOUD_EVENT ? readEvent(bytes, { own, peer, isAlias }) : sessionEvent(bytes, peer, own, time);
         if (read === null || this.#sinks.get(peer) !== sink) return;
         const envelope = RESTAMPED_TYPES.has(read.type) ? { ...read, time } : read;
-        this.#carried.add(envelope);
+        this.#fromStreams.add(envelope);
         this.#inbound!.send(envelope);
       },
       close: () => {

@@ -170,7 +170,7 @@ export async function syncOverStream(
     const { memory } = endpoint;
     const before = await memory.peers();
     const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
-    const refused = await admit(memory, other, agreed, theirs);
+    const refused = await addPeerAsReplica(memory, other, agreed, theirs);
     const accepted = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
     await transfer.start(endpoint, accepted.length);
     let results: readonly memorySync.Synced[] = [];
@@ -294,7 +294,7 @@ function directoryFingerprint(home: string): string {
 /**
  * Adds the peer as a replica of the scopes. Returns a `refused` result for each scope that a region restriction keeps from it.
  */
-async function admit(
+async function addPeerAsReplica(
   memory: SyncedMemory,
   other: SyncPeer,
   scopes: readonly string[],
@@ -337,15 +337,15 @@ async function withDiagnostics(
   results: readonly memorySync.Synced[],
 ): Promise<readonly memorySync.Synced[]> {
   if (results.length === 0) return results;
-  const [problems, open] = [await memory.troubles(), await memory.conflicts()];
+  const [problems, openConflicts] = [await memory.troubles(), await memory.conflicts()];
   return results.map((result) => {
     const { peer, scope, received, sent } = result;
-    const counted = { ...result, conflicts: open.filter((each) => each.scope === scope).length };
+    const withConflicts = { ...result, conflicts: openConflicts.filter((each) => each.scope === scope).length };
     // A fork means that an author signed two different histories. `who` and `what` form a sentence about the problem.
     const fork = problems.find((each) => each.scope === scope && each.kind === 'forked');
-    if (fork !== undefined) return { ...counted, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
-    if (result.detail === '') return { ...counted, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };
+    if (fork !== undefined) return { ...withConflicts, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
+    if (result.detail === '') return { ...withConflicts, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };
     const problem = problems.find((each) => each.scope === scope && each.who === peer);
-    return problem === undefined ? counted : { ...counted, detail: `it ${problem.what}` };
+    return problem === undefined ? withConflicts : { ...withConflicts, detail: `it ${problem.what}` };
   });
 }

@@ -55,7 +55,7 @@ export class Transfer implements FrameSink {
   readonly #seen: Set<number> = new Set();
   #endpoint: Endpoint | null = null;
   /** Outgoing frames that wait until the peer is ready. Null once it is. */
-  #held: Uint8Array[] | null = [];
+  #queuedFrames: Uint8Array[] | null = [];
   #onSettled: () => void = () => {};
   #state: Pick<SyncProgress, 'phase' | 'scope' | 'scopesDone' | 'scopes'>;
   #reportedAt = -Infinity;
@@ -86,7 +86,7 @@ export class Transfer implements FrameSink {
   }
 
   send(bytes: Uint8Array): void {
-    if (this.#held !== null) return void this.#held.push(bytes);
+    if (this.#queuedFrames !== null) return void this.#queuedFrames.push(bytes);
     this.#channel.send(bytes);
     this.#trackProgress(bytes, 1);
   }
@@ -154,22 +154,22 @@ export class Transfer implements FrameSink {
   /** Syncs one scope, with retries. Returns null if the peer is not a member of the scope's federation. */
   async #syncScope(scope: string): Promise<memorySync.Synced | null> {
     const began = Date.now();
-    for (let idle = 1; ; idle++) {
+    for (let idleTries = 1; ; idleTries++) {
       const before = this.#seen.size;
       // oxlint-disable-next-line no-await-in-loop -- sequential retries
-      const result = await this.#try(scope);
+      const result = await this.#syncOnce(scope);
       const isEqual = result?.outcome === 'clean' || result?.outcome === 'merged';
       // Also retry a federation's scope that was refused. A host that has just received its membership starts accepting the scope
       // only a few turns later.
       const mayChange = result?.outcome === 'unequal' || (!isEqual && scope.startsWith('collective/'));
       // oxlint-disable-next-line no-await-in-loop
       if (mayChange) await this.#quiesce();
-      if (this.#seen.size !== before) idle = 0;
-      if (!mayChange || idle >= IDLE_TRIES_MAX) return result && { ...result, took: Math.max(0, Date.now() - began) };
+      if (this.#seen.size !== before) idleTries = 0;
+      if (!mayChange || idleTries >= IDLE_TRIES_MAX) return result && { ...result, took: Math.max(0, Date.now() - began) };
     }
   }
 
-  async #try(scope: string): Promise<memorySync.Synced | null> {
+  async #syncOnce(scope: string): Promise<memorySync.Synced | null> {
     try {
       return await this.#channel.whileOpen(this.#endpoint!.memory.sync(scope, this.#peer));
     } catch (error) {
@@ -203,8 +203,8 @@ export class Transfer implements FrameSink {
     if (signal === 'done') this.#done.resolve(text);
     else if (signal === 'settled') this.#onSettled();
     else if (signal === 'ready') {
-      const held = this.#held ?? [];
-      this.#held = null;
+      const held = this.#queuedFrames ?? [];
+      this.#queuedFrames = null;
       for (const bytes of held) this.send(bytes);
       this.#ready.resolve();
     } else if (signal === 'settle') {

@@ -23,14 +23,14 @@ const MESH_SUBCOMMANDS = new Set(
   'add exclude include calibrate daily kpis kill backup restore answer cancel on-call resolve'.split(' '),
 );
 /** Read-only commands, which the report leaves out. */
-const QUIET = new Set(['top', 'live', 'report', 'job', 'jobs', 'conflicts', 'incidents']);
+const UNRECORDED_COMMANDS = new Set(['top', 'live', 'report', 'job', 'jobs', 'conflicts', 'incidents']);
 const JOB_COMMANDS = new Set(['job', 'jobs', 'answer', 'cancel', 'on-call', 'people']);
 const INCIDENTS_SHOWN = 20;
 
 /** Runs the commands of `skein mesh` against a mesh in this process, and returns their text and data. */
 export class Desk {
   readonly #mesh: LiveMesh;
-  readonly #sentences: Conversation;
+  readonly #conversation: Conversation;
   readonly #status: StatusCommands;
   readonly #messaging: MessagingCommands;
   readonly #jobs: JobCommands;
@@ -44,17 +44,17 @@ export class Desk {
   constructor(live: LiveMesh, model?: SentenceModel) {
     this.#mesh = live;
     this.#model = model;
-    this.#sentences = new Conversation(live, (request) => this.#answer(request));
+    this.#conversation = new Conversation(live, (request) => this.#dispatch(request));
     this.#admin = new AdminCommands(live);
     this.#jobs = new JobCommands(live);
     this.#messaging = new MessagingCommands(live, this.#jobs);
-    this.#status = new StatusCommands(live, this.#sentences);
+    this.#status = new StatusCommands(live, this.#conversation);
   }
 
   async answer(request: MeshCommandRequest): Promise<MeshCommandReply> {
     const began = performance.now();
-    const answer = await this.#answer(request);
-    if (request.plan !== true && !QUIET.has(request.verb)) {
+    const answer = await this.#dispatch(request);
+    if (request.plan !== true && !UNRECORDED_COMMANDS.has(request.verb)) {
       const tookMs = Math.round(performance.now() - began);
       this.#history.push({
         at: Date.now() - tookMs,
@@ -71,7 +71,7 @@ export class Desk {
     return { synthetic: this.#mesh.synthetic && !isJobCommand, ...answer };
   }
 
-  async #answer(request: MeshCommandRequest): Promise<MeshCommandReply> {
+  async #dispatch(request: MeshCommandRequest): Promise<MeshCommandReply> {
     const { verb, target, plan = false } = request;
     switch (verb) {
       case 'status':
@@ -146,11 +146,11 @@ export class Desk {
   }
 
   async #runSentence(request: MeshCommandRequest): Promise<MeshCommandReply> {
-    if (this.#model === undefined || request.calls !== undefined) return this.#sentences.say(request);
+    if (this.#model === undefined || request.calls !== undefined) return this.#conversation.say(request);
     const translated = await translateSentence(request.text ?? '', this.#model, { cwd: process.cwd(), env: process.env });
-    if (translated.ok) return this.#sentences.say({ ...request, ...translated.value });
+    if (translated.ok) return this.#conversation.say({ ...request, ...translated.value });
     // A sentence with no calls is rejected, which cancels any plan that awaits confirmation.
-    await this.#sentences.say({ calls: [] });
+    await this.#conversation.say({ calls: [] });
     return refused(translated.problem.what, translated.problem.next);
   }
 }

@@ -15,7 +15,7 @@ import { formatDuration } from '../../core/kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation may take a minute
 /** The commands that wait for the user's agent code, and so get a longer timeout: one task's time limit for each phase. */
-const CALLING = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
+const SLOW_COMMANDS = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
 /** The most phases that any delivery strategy has. */
 const PHASES_MAX = 5;
 
@@ -29,7 +29,7 @@ export interface MeshServer extends ControlServer {
 
 /** Answers requests until it is closed. Until `up` is called, it replies that the mesh is starting. */
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
-  await withdraw(place); // replaces a socket that `offerMesh` opened
+  await closeOffered(place); // replaces a socket that `offerMesh` opened
   const began = performance.now();
   let commands: Desk | null = null;
   const server = await serveHost(meshHostFile(place), async (request) => {
@@ -65,10 +65,10 @@ export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
   if (server === null) return;
   server.up(live);
   offered.set(place, server);
-  live.afterClose = async () => (offered.get(place) === server ? withdraw(place) : undefined);
+  live.afterClose = async () => (offered.get(place) === server ? closeOffered(place) : undefined);
 }
 
-async function withdraw(place: string): Promise<void> {
+async function closeOffered(place: string): Promise<void> {
   const server = offered.get(resolve(place));
   offered.delete(resolve(place));
   await server?.close();
@@ -81,7 +81,7 @@ export function meshIsLive(place: string): boolean {
 
 /** Sends a command to the running mesh. The timeout includes the wait for the command's target time (`untilT`). */
 export async function callMesh(place: string, request: MeshCommandRequest): Promise<Outcome<MeshCommandReply>> {
-  const task = CALLING.includes(request.verb) ? (request.stages?.length ?? PHASES_MAX) * taskMs(request.minutes) : 0;
+  const task = SLOW_COMMANDS.includes(request.verb) ? (request.stages?.length ?? PHASES_MAX) * taskMs(request.minutes) : 0;
   const reply = await callHost(meshHostFile(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);
   if (reply.kind === 'answer')
     return reply.answer.ok

@@ -12,7 +12,7 @@ import { refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { type Call, checkCalls, isChange, type ReadCall } from './natural-language/calls.ts';
 import { nearestCommands, parseSentence, type Reading } from './natural-language/grammar.ts';
-import { inOrder, type Plan, Planner, type Run } from './natural-language/plans.ts';
+import { inOrder, type Plan, Planner, type RunCommand } from './natural-language/plans.ts';
 import { NO_TOPIC, resolveTargets, type Topic, UnclearSentenceError } from './natural-language/references.ts';
 
 /** A plan that awaits confirmation, until the time `until`. */
@@ -34,13 +34,13 @@ const EXAMPLES = `skein mesh "what's happening in sector 7?", "what are they stu
 
 export class Conversation {
   readonly #mesh: LiveMesh;
-  readonly #run: Run;
+  readonly #run: RunCommand;
   readonly #planner: Planner;
   #topic: Topic & { readonly until: number } = { ...NO_TOPIC, until: 0 };
   #pending: Pending | null = null;
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(live: LiveMesh, run: Run) {
+  constructor(live: LiveMesh, run: RunCommand) {
     this.#mesh = live;
     this.#run = run;
     this.#planner = new Planner(live, run);
@@ -91,31 +91,31 @@ export class Conversation {
     reading: Reading,
     tightens: boolean,
   ): Promise<MeshCommandReply | (() => Promise<MeshCommandReply>)> {
-    const pending = this.#current;
+    const pending = this.#unexpiredPending;
     this.#pending = null; // only the next sentence can confirm a plan
     if (reading.kind === 'no') return { ok: true, says: [{ text: 'no action taken', tone: 'dim' }] };
     if (reading.kind === 'refused') {
       const shown = text.length > 80 ? `${text.slice(0, 80).toWellFormed()}...` : text;
       throw new UnclearSentenceError(`did not understand "${shown}"${reading.why === '' ? '' : `: ${reading.why}`}`);
     }
-    const speaker = tightens ? 'console' : 'terminal';
+    const origin = tightens ? 'console' : 'terminal';
     const { calls } = reading;
     if (calls.length === 0 && pending === null) return refused('there is no pending action to confirm', EXAMPLES);
     // A sentence without calls is a bare yes, which refers to the pending plan.
     const { answers, steps } = calls.length === 0 ? { answers: [], steps: pending!.steps } : await this.#prepare(calls);
-    const suggested = this.#current;
-    const isConfirmed = reading.kind === 'yes' && pending?.seenIn === speaker && planKey(steps) === planKey(pending.steps);
+    const suggested = this.#unexpiredPending;
+    const isConfirmed = reading.kind === 'yes' && pending?.seenIn === origin && planKey(steps) === planKey(pending.steps);
     const runsNow = isConfirmed || steps.every(({ isEmpty }) => isEmpty === true);
     // Answering a question in this sentence may have produced a suggestion. Only one plan can be pending, so the suggestion is
     // kept only if the sentence's own plan runs now and differs from it. All other offers are removed from the output.
     const isSuggesting = runsNow && suggested !== null && planKey(suggested.steps) !== planKey(steps);
     const offer = isSuggesting ? answers.flatMap(({ says }) => says).findLast(isOffer) : undefined;
     const shown = answers.map((answer) => ({ ...answer, says: answer.says.filter((line) => line === offer || !isOffer(line)) }));
-    this.#pending = offer === undefined ? null : { ...suggested!, seenIn: speaker };
+    this.#pending = offer === undefined ? null : { ...suggested!, seenIn: origin };
     if (tightens && steps.some(({ loosens }) => loosens === true))
       return refused('this must be confirmed in a terminal', 'say it again there, with skein mesh "..."');
     if (runsNow) return () => inOrder([...shown.map((answer) => async () => answer), ...steps.map((step) => () => step.act())]);
-    this.#pending = { steps, until: Date.now() + REMEMBERED_MS, seenIn: speaker, isSuggestion: false };
+    this.#pending = { steps, until: Date.now() + REMEMBERED_MS, seenIn: origin, isSuggestion: false };
     const says: Line[] = [
       ...shown.flatMap((answer) => answer.says),
       ...steps.filter((step) => step.says !== '').map((step, i) => ({ text: `${i === 0 ? '' : 'then '}${step.says}` })),
@@ -141,7 +141,7 @@ export class Conversation {
       // A question without targets is about the whole mesh. So is "What are they stuck on?" if there is no topic yet.
       const isAboutAll = named === undefined || (call.tool === 'stuck' && named[0] === 'them' && isBlank(topic));
       const targets = isAboutAll ? [] : resolveTargets(this.#mesh, topic, { targets: named });
-      const act = (): Promise<MeshCommandReply> => this.#read(call, targets);
+      const act = (): Promise<MeshCommandReply> => this.#answerQuestion(call, targets);
       // A question that follows a change becomes a step of the plan, and is answered after that change. A question about stuck
       // agents is the exception: it is answered now, because it explains why the change is needed.
       if (steps.length > 0 && call.tool !== 'stuck') {
@@ -158,7 +158,7 @@ export class Conversation {
     return { answers, steps };
   }
 
-  async #read(call: ReadCall, targets: readonly string[]): Promise<MeshCommandReply> {
+  async #answerQuestion(call: ReadCall, targets: readonly string[]): Promise<MeshCommandReply> {
     this.about(targets);
     switch (call.tool) {
       case 'status':
@@ -198,13 +198,13 @@ export class Conversation {
   }
 
   #suggest(plan: Plan): Line {
-    const replaced = this.#current;
+    const replaced = this.#unexpiredPending;
     const seenIn = replaced !== null && (!replaced.isSuggestion || replaced.seenIn === null) ? null : 'terminal';
     this.#pending = { steps: [plan], until: Date.now() + REMEMBERED_MS, seenIn, isSuggestion: true };
     return { text: `to ${plan.says}, run: ${DO_IT}` };
   }
 
-  get #current(): Pending | null {
+  get #unexpiredPending(): Pending | null {
     return this.#pending !== null && this.#pending.until > Date.now() ? this.#pending : null;
   }
 }

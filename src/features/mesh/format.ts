@@ -20,7 +20,7 @@ export type { Line };
 export const SYNTHETIC = 'synthetic agents: they run none of your code, so these figures measure only Skein';
 
 /** The most items that are listed individually. The rest are given as a count. */
-export const SHOWN = 5;
+export const ITEMS_SHOWN_MAX = 5;
 
 const integerFormat: Intl.NumberFormat = new Intl.NumberFormat('en');
 export const count = (value: number): string => integerFormat.format(Math.round(value));
@@ -120,9 +120,9 @@ export function escalatedText({ escalated }: Escalated, now: number): readonly s
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
   const first = `${pluralize(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
   // A critical conflict's deadline is 1 ms after it was recorded.
-  const late = due <= at + 1 ? 'needs immediate action' : `overdue for ${formatDuration(now - due)}`;
+  const urgency = due <= at + 1 ? 'needs immediate action' : `overdue for ${formatDuration(now - due)}`;
   return [
-    `${first}, ${late}, open for ${formatDuration(now - at)}: ${type}, ${expected} vs. ${received}`,
+    `${first}, ${urgency}, open for ${formatDuration(now - at)}: ${type}, ${expected} vs. ${received}`,
     resolveCommand(escalated),
   ];
 }
@@ -144,7 +144,7 @@ export function resolveCommand({ id, agent, type }: Pick<ConflictRecord, 'id' | 
 
 /** Lists the questions that wait for a person, with the command that answers each. */
 export function askedLines(asked: readonly Job[]): readonly Line[] {
-  return asked.slice(0, SHOWN).map((job) => ({
+  return asked.slice(0, ITEMS_SHOWN_MAX).map((job) => ({
     text: `${'waiting for'.padEnd(18)}${job.asked.join(' or ')} until ${formatClockTime(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
     tone: 'strong',
   }));
@@ -278,8 +278,8 @@ export function urgentLine({ agent, type, priority, resolveBy }: ConflictRecord)
 export function trendLines(samples: readonly Sample[], now: number, active: number): readonly Line[] {
   const [first] = samples;
   if (first === undefined || samples.length === 1) return [];
-  const fewest = Math.min(1_000 * active, ...samples.map(({ activePermille }) => activePermille));
-  const text = `mean impedance ${formatDuration(now - first.at)} ago: ${formatDuration(first.impedanceMs)}; at least ${percent(fewest, 1_000)} active since then`;
+  const lowestActivePermille = Math.min(1_000 * active, ...samples.map(({ activePermille }) => activePermille));
+  const text = `mean impedance ${formatDuration(now - first.at)} ago: ${formatDuration(first.impedanceMs)}; at least ${percent(lowestActivePermille, 1_000)} active since then`;
   return [{ text, tone: 'dim' }];
 }
 
@@ -287,11 +287,11 @@ export function trendLines(samples: readonly Sample[], now: number, active: numb
 export function conflictLines({ conflicts, open, total, next }: ConflictPage): readonly Line[] {
   if (total === 0) return [{ text: 'no conflicts so far', tone: 'dim' }];
   const lines = conflicts.map(({ id, at, agent, type, priority, resolveBy, expected, received, settled }): Line => {
-    const end =
+    const resolution =
       settled === null
         ? `open, priority ${priority}${resolveBy > at + 1 ? `, until ${formatClockTime(resolveBy)}` : ''}  ${id}`
         : `${settled.by}: ${settled.how}`;
-    const text = `${formatClockTime(at)}  agent ${agent}  ${type}  ${expected} vs. ${received}  ${end}`;
+    const text = `${formatClockTime(at)}  agent ${agent}  ${type}  ${expected} vs. ${received}  ${resolution}`;
     return { text, tone: settled === null ? 'conflict' : 'dim' };
   });
   const more = next === null ? '' : `, older ones: --before ${next}`;

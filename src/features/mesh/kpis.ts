@@ -84,7 +84,7 @@ const PLANNED_MIN = 100_000;
 /** The predictions needed per agent class, so that neither chance nor the start-up measurements dominate its calibration. */
 const PREDICTIONS_MIN = 20_000;
 /** The uptime needed to judge availability. In 15 minutes, a single bad second would use up the 0.1 % allowance. */
-const SERVED_MS_MIN = 3_600_000;
+const UPTIME_MS_MIN = 3_600_000;
 /** The id prefix of operations that only measure latency. The KPIs ignore them. */
 export const MEASURE = 'measure';
 
@@ -103,20 +103,20 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
   const operations = entries.filter(({ invited, operation }) => invited > 0 && !operation.startsWith(MEASURE));
   const sum = (of: (entry: OperationEntry) => number): number => operations.reduce((total, entry) => total + of(entry), 0);
   const invited = sum((entry) => entry.invited);
-  const share = (name: string, part: number, of: number, least: number, target: string, isUpperLimit = false): Kpi => {
+  const percentKpi = (name: string, part: number, of: number, threshold: number, target: string, isUpperLimit = false): Kpi => {
     if (of === 0) return { name, value: 'unknown yet', target, met: null };
     const value = (100 * part) / of;
-    return { name, value: `${value.toFixed(2)} %`, target, met: isUpperLimit ? value <= least : value >= least };
+    return { name, value: `${value.toFixed(2)} %`, target, met: isUpperLimit ? value <= threshold : value >= threshold };
   };
   // The latency and cost targets apply to mesh-wide operations with one phase and an automatic T.
   const meshWide = operations.filter(
     ({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1,
   );
-  const span = (name: string, values: readonly number[], most: number): Kpi => {
+  const p95Kpi = (name: string, values: readonly number[], limit: number): Kpi => {
     const value = values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(0.95 * values.length))];
-    const target = `<= ${most.toLocaleString('en')} ms`;
+    const target = `<= ${limit.toLocaleString('en')} ms`;
     if (value === undefined) return { name, value: 'unknown yet', target, met: null };
-    return { name, value: `${value} ms (n = ${values.length})`, target, met: value <= most };
+    return { name, value: `${value} ms (n = ${values.length})`, target, met: value <= limit };
   };
   const byCluster = new Map<number, { invited: number; committed: number }>();
   for (const { clusters } of operations)
@@ -124,19 +124,19 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
       const known = byCluster.get(cluster) ?? { invited: 0, committed: 0 };
       byCluster.set(cluster, { invited: known.invited + of, committed: known.committed + committed });
     }
-  const good = operations.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length;
+  const succeeded = operations.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length;
   return {
     operations: operations.length,
     rows: [
-      share('operations that reached quorum', good, operations.length, 99, '>= 99 %'),
-      share(
+      percentKpi('operations that reached quorum', succeeded, operations.length, 99, '>= 99 %'),
+      percentKpi(
         'agents ready at T, over invited',
         sum((entry) => entry.committed),
         invited,
         99.9,
         '>= 99.9 % in the window',
       ),
-      share(
+      percentKpi(
         'answers in conflict',
         sum((entry) => entry.conflict),
         invited,
@@ -144,7 +144,7 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
         '<= 1 %',
         true,
       ),
-      share(
+      percentKpi(
         'extra sends',
         sum((entry) => entry.extra),
         invited,
@@ -152,7 +152,7 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
         '<= 5 %',
         true,
       ),
-      share(
+      percentKpi(
         'asked and never heard',
         sum((entry) => entry.silent),
         invited,
@@ -160,7 +160,7 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
         '<= 0.05 %',
         true,
       ),
-      share(
+      percentKpi(
         'ready as counted before T, off by',
         sum((entry) => Math.abs(entry.forecast - entry.committed)),
         invited,
@@ -169,22 +169,28 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
         true,
       ),
       chronicLatenessKpi(operations, agents),
-      span(
+      p95Kpi(
         'cascade, p95',
         meshWide.map(({ took }) => took),
         1_000,
       ),
-      span(
+      p95Kpi(
         'from asking all to T, p95',
         meshWide.map(({ lead }) => lead),
         1_200,
       ),
-      span(
+      p95Kpi(
         'ready and waiting for T, p95',
         meshWide.map(({ held }) => held),
         500,
       ),
-      share('clocks known within 5 ms', clockBoundsMs.filter((bound) => bound <= 5).length, clockBoundsMs.length, 90, '>= 90 %'),
+      percentKpi(
+        'clocks known within 5 ms',
+        clockBoundsMs.filter((bound) => bound <= 5).length,
+        clockBoundsMs.length,
+        90,
+        '>= 90 %',
+      ),
       calibrationKpi(calibration),
       ...predictionKpis(accuracy),
       ...rootCosts(meshWide),
@@ -220,19 +226,19 @@ function chronicLatenessKpi(operations: readonly OperationEntry[], agents: numbe
  * long.
  */
 function calibrationKpi(calibration: readonly Calibration[]): Kpi {
-  const off = calibration
+  const errors = calibration
     .filter(({ predictions }) => predictions >= PREDICTIONS_MIN)
     .map(({ tau, covered }) => 100 * Math.abs(covered - tau));
   const [name, target] = ['predictions, furthest from promised', '<= 1 point'];
-  if (off.length === 0) return { name, value: 'unknown yet', target, met: null };
-  const most = Math.max(...off);
-  return { name, value: `${most.toFixed(1)} points`, target, met: most <= 1 };
+  if (errors.length === 0) return { name, value: 'unknown yet', target, met: null };
+  const worstError = Math.max(...errors);
+  return { name, value: `${worstError.toFixed(1)} points`, target, met: worstError <= 1 };
 }
 
 /** Builds a KPI with an upper limit. A null `value` means that it has not been measured. */
-function atMost(name: string, value: number | null, most: number, unit: string, target = `<= ${most} ${unit}`): Kpi {
+function atMost(name: string, value: number | null, limit: number, unit: string, target = `<= ${limit} ${unit}`): Kpi {
   if (value === null) return { name, value: 'unknown yet', target, met: null };
-  return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= most };
+  return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= limit };
 }
 
 /**
@@ -276,8 +282,8 @@ function responseKpis(jobs: readonly Job[]): readonly Kpi[] {
   const took = questions
     .flatMap(({ state, at, ended_at: endedAt }) => (state === 'done' ? [endedAt! - at] : []))
     .toSorted((a, b) => a - b);
-  const half = took.length === 0 ? '' : `, half within ${formatDuration(took[took.length >> 1]!)}`;
-  const value = `${took.length} of ${questions.length}${half}`;
+  const medianText = took.length === 0 ? '' : `, half within ${formatDuration(took[took.length >> 1]!)}`;
+  const value = `${took.length} of ${questions.length}${medianText}`;
   return [{ name: 'people who answered in time', value, target: '>= 90 %', met: took.length >= 0.9 * questions.length }];
 }
 
@@ -290,19 +296,19 @@ function availabilityKpi({ days }: AvailabilityReport): Kpi {
     name,
     value: `${value.toFixed(2)} % of ${formatDuration(up)}`,
     target,
-    met: up < SERVED_MS_MIN ? null : value >= 99.9,
+    met: up < UPTIME_MS_MIN ? null : value >= 99.9,
   };
 }
 
 /** The longest outage, from its detection until 95 % of the agents were back. An ongoing outage counts until now. */
 function outageKpi({ outages, open, at }: AvailabilityReport, kind: 'cluster' | 'sector', minutes: number): Kpi {
   const [name, target] = [`${kind} back after an outage, longest`, `<= ${minutes} min`];
-  const still = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
-  const longest = Math.max(-1, ...still, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));
+  const ongoingMs = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
+  const longest = Math.max(-1, ...ongoingMs, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));
   if (longest === -1) return { name, value: 'no outage', target, met: null };
   return {
     name,
-    value: formatDuration(longest) + (still.length > 0 ? ', still down' : ''),
+    value: formatDuration(longest) + (ongoingMs.length > 0 ? ', still down' : ''),
     target,
     met: longest <= minutes * 60_000,
   };

@@ -28,14 +28,14 @@ const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
  * The impedance is stored on a logarithmic scale, and this is one step in natural logarithms: 22 % per step, from 1 ms to 0.5 s
  * and above in 31 steps.
  */
-const STEP = 0.2;
+const IMPEDANCE_LOG_STEP = 0.2;
 /** Agents belong to six classes, A to F, which are numbered from 0. Class F is people. */
 const HUMAN = 5;
-const CLASSES = 6;
+const CLASS_COUNT = 6;
 /** The number of recent operations that are kept. */
-const KEPT = 32;
+const OPERATIONS_KEPT = 32;
 /** The most agents per class that are plotted individually in an operation's timeline. */
-const DOTS = 48;
+const SAMPLES_PER_CLASS = 48;
 const AGENTS_NAMED = 1_024;
 /** The most clusters listed in an operation's ledger entry. */
 const CLUSTERS_LISTED_MAX = 1_000;
@@ -131,7 +131,7 @@ const microseconds = (): QuantileSketch => new QuantileSketch(6, 30);
 export class MeshMonitor {
   state: Uint8Array;
   impedanceMs: Float32Array;
-  readonly #places: MeshPlacement;
+  readonly #placement: MeshPlacement;
   readonly #operations = new Map<string, OperationStats>();
   /** By agent: 1 if it is frozen. `LiveMesh` sets this after a freeze or thaw. */
   frozen: Uint8Array = new Uint8Array(0);
@@ -143,11 +143,11 @@ export class MeshMonitor {
    */
   onBack: () => void = () => {};
 
-  constructor(places: MeshPlacement) {
-    this.#places = places;
+  constructor(placement: MeshPlacement) {
+    this.#placement = placement;
     this.state = new Uint8Array(0);
     this.impedanceMs = new Float32Array(0);
-    this.grow(places.topology.agents);
+    this.grow(placement.topology.agents);
   }
 
   grow(agents: number): void {
@@ -156,7 +156,7 @@ export class MeshMonitor {
     const impedanceMs = new Float32Array(agents);
     state.set(this.state);
     impedanceMs.set(this.impedanceMs);
-    const { classOf } = this.#places.topology;
+    const { classOf } = this.#placement.topology;
     for (let agent = from; agent < agents; agent++) state[agent] = classOf[agent] === HUMAN ? PERSON : LOST;
     [this.state, this.impedanceMs] = [state, impedanceMs];
   }
@@ -172,8 +172,11 @@ export class MeshMonitor {
   /** Returns each agent's state and impedance, packed into one byte. */
   bytes(): Uint8Array {
     return this.state.map((state, agent) => {
-      const stats = this.frozen[agent] === 1 && state !== LOST ? FROZEN : state;
-      return stats | (Math.min(31, Math.max(0, Math.round(Math.log(Math.max(1, this.impedanceMs[agent]!)) / STEP))) << 3);
+      const shownState = this.frozen[agent] === 1 && state !== LOST ? FROZEN : state;
+      return (
+        shownState |
+        (Math.min(31, Math.max(0, Math.round(Math.log(Math.max(1, this.impedanceMs[agent]!)) / IMPEDANCE_LOG_STEP))) << 3)
+      );
     });
   }
 
@@ -189,7 +192,7 @@ export class MeshMonitor {
   /** Records a message that the root sends. */
   sent(contract: Contract, data: unknown): void {
     if (contract === mesh.PrepareIntent) this.#onPrepareSent(data as mesh.Prepare);
-    else if (contract === mesh.RestoreIntent) this.#restored((data as mesh.Restore).agents);
+    else if (contract === mesh.RestoreIntent) this.#onRestored((data as mesh.Restore).agents);
     else if (contract === mesh.RetimeIntent) {
       const { operation, action, target } = data as mesh.Retime;
       const stats = this.#operations.get(operation);
@@ -210,16 +213,16 @@ export class MeshMonitor {
   /** Records a message that the root receives. */
   received(type: string, data: unknown, now: number): void {
     this.messages += 1;
-    if (type === mesh.PreparedEvent.type) this.#prepared(data as mesh.Prepared, now);
-    else if (type === mesh.CommittedEvent.type) this.#committed(data as mesh.Committed);
-    else if (type === mesh.HostStateReport.type) this.#hostState(data as mesh.HostState);
+    if (type === mesh.PreparedEvent.type) this.#onPrepared(data as mesh.Prepared, now);
+    else if (type === mesh.CommittedEvent.type) this.#onCommitted(data as mesh.Committed);
+    else if (type === mesh.HostStateReport.type) this.#onHostState(data as mesh.HostState);
     else if (type === mesh.HostEndedEvent.type)
-      for (const agent of this.#places.agentsOn((data as mesh.HostEnded).host)) this.state[agent] = LOST;
-    else if (type === mesh.RestoredEvent.type) this.#restored((data as mesh.Restored).agents);
+      for (const agent of this.#placement.agentsOn((data as mesh.HostEnded).host)) this.state[agent] = LOST;
+    else if (type === mesh.RestoredEvent.type) this.#onRestored((data as mesh.Restored).agents);
   }
 
   /** A restarted agent counts as lost until its host's next heartbeat reports it alive. */
-  #restored(agents: readonly number[]): void {
+  #onRestored(agents: readonly number[]): void {
     for (const agent of agents) this.state[agent] = LOST;
   }
 
@@ -234,7 +237,7 @@ export class MeshMonitor {
     stands_for: standsFor,
     timing,
   }: mesh.Prepare): void {
-    const { classOf, agents } = this.#places.topology;
+    const { classOf, agents } = this.#placement.topology;
     let stats = this.#operations.get(operation);
     if (stats === undefined) {
       stats = {
@@ -253,15 +256,15 @@ export class MeshMonitor {
         arrival: Array.from({ length: BINS }, () => 0),
         agents: [],
         offUs: microseconds(),
-        tookUs: Array.from({ length: CLASSES }, microseconds),
-        toldOf: Array.from({ length: CLASSES }, () => 0),
+        tookUs: Array.from({ length: CLASS_COUNT }, microseconds),
+        toldOf: Array.from({ length: CLASS_COUNT }, () => 0),
         dots: new Map(),
         slots: new Uint8Array(agents),
         heldMs: 0,
         isOpen: timing === 'decided-open',
       };
       this.#operations.set(operation, stats);
-      if (this.#operations.size > KEPT) this.#operations.delete(this.#operations.keys().next().value!);
+      if (this.#operations.size > OPERATIONS_KEPT) this.#operations.delete(this.#operations.keys().next().value!);
     }
     // `runs` is a flat list of ranges: first agent, count, first agent, count, and so on.
     for (let run = 0; run < runs.length; run += 2)
@@ -273,11 +276,11 @@ export class MeshMonitor {
         const agentClass = classOf[agent]!;
         const told = (stats.toldOf[agentClass]! += 1);
         // Sample every 199th agent, to spread the plotted ones over the class.
-        if (told % 199 === 1 && told / 199 < DOTS) stats.dots.set(agent, { agentClass, told: sent, ready: null });
+        if (told % 199 === 1 && told / 199 < SAMPLES_PER_CLASS) stats.dots.set(agent, { agentClass, told: sent, ready: null });
       }
   }
 
-  #prepared(
+  #onPrepared(
     {
       operation,
       agents,
@@ -290,7 +293,7 @@ export class MeshMonitor {
     now: number,
   ): void {
     this.acknowledged += agents.length;
-    const { classOf } = this.#places.topology;
+    const { classOf } = this.#placement.topology;
     const stats = this.#operations.get(operation);
     // `conflicts` holds the indexes in `agents` of those that reported a conflict instead of being ready.
     const isConflict = new Set(conflicts);
@@ -310,7 +313,7 @@ export class MeshMonitor {
     for (const i of conflicts) stats.conflicts.add(standsFor?.[i] ?? agents[i]!);
   }
 
-  #committed({ operation, agents, off_us: off, stands_for: standsFor }: mesh.Committed): void {
+  #onCommitted({ operation, agents, off_us: off, stands_for: standsFor }: mesh.Committed): void {
     this.acknowledged += agents.length;
     const stats = this.#operations.get(operation);
     if (stats === undefined) return;
@@ -337,8 +340,8 @@ export class MeshMonitor {
    * time that prepared agents waited for T.
    */
   summary(operation: string): AgentSummary {
-    const { clusterOf, clusters } = this.#places.topology;
-    const [told, short] = [new Uint16Array(clusters), new Uint16Array(clusters)];
+    const { clusterOf, clusters } = this.#placement.topology;
+    const [told, missedByCluster] = [new Uint16Array(clusters), new Uint16Array(clusters)];
     const missed: number[] = [];
     let [heldMs, prepared, conflict] = [0, 0, 0];
     for (const each of this.#operations.values()) {
@@ -349,13 +352,15 @@ export class MeshMonitor {
         if (slot === 0) continue;
         told[clusterOf[agent]!]! += 1;
         if (slot === INSIDE) continue;
-        short[clusterOf[agent]!]! += 1;
+        missedByCluster[clusterOf[agent]!]! += 1;
         if (missed.length <= MISSED_MAX) missed.push(agent);
       }
     }
-    const found = Array.from(short.keys()).filter((cluster) => short[cluster]! > 0);
+    const clustersWithMisses = Array.from(missedByCluster.keys()).filter((cluster) => missedByCluster[cluster]! > 0);
     return {
-      clusters: found.slice(0, CLUSTERS_LISTED_MAX).map((cluster) => [cluster, told[cluster]!, told[cluster]! - short[cluster]!]),
+      clusters: clustersWithMisses
+        .slice(0, CLUSTERS_LISTED_MAX)
+        .map((cluster) => [cluster, told[cluster]!, told[cluster]! - missedByCluster[cluster]!]),
       missed: missed.length > MISSED_MAX ? [] : missed,
       conflict,
       held: prepared === 0 ? 0 : Math.round(heldMs / prepared),
@@ -363,9 +368,9 @@ export class MeshMonitor {
   }
 
   /** Applies a host's heartbeat. `alive` is a bitmap in base64, with one bit for each agent of that host. */
-  #hostState({ host, alive }: mesh.HostState): void {
-    const agents = this.#places.agentsOn(host);
-    const { classOf } = this.#places.topology;
+  #onHostState({ host, alive }: mesh.HostState): void {
+    const agents = this.#placement.agentsOn(host);
+    const { classOf } = this.#placement.topology;
     const bits = fromBase64(alive);
     if (bits === null || bits.length * 8 < agents.length) return;
     let isBack = false;
@@ -442,12 +447,12 @@ export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
    * mesh's speed, so their ledger entries are marked with `given`.
    */
   readonly #callerTimed = new Set<string>();
-  readonly #picture: MeshMonitor;
+  readonly #monitor: MeshMonitor;
   readonly #cost: RootCost;
 
-  constructor(actor: Actor<ActorInput, Q, A>, picture: MeshMonitor, cost: RootCost) {
+  constructor(actor: Actor<ActorInput, Q, A>, monitor: MeshMonitor, cost: RootCost) {
     this.#actor = actor;
-    this.#picture = picture;
+    this.#monitor = monitor;
     this.#cost = cost;
     this.name = actor.name;
     this.recordVersion = actor.recordVersion;
@@ -464,20 +469,20 @@ export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
       if (type === mesh.ResultEvent.type) return; // the caller gets the result from the stored record, once that is durable
       if (type === mesh.BeginIntent.type && ((data as mesh.Begin).target ?? (data as mesh.Begin).timing) !== undefined)
         this.#callerTimed.add((data as mesh.Begin).operation);
-      this.#picture.received(type, data, context.now);
+      this.#monitor.received(type, data, context.now);
     }
     this.#actor.handle(input, context, {
       ...out,
       send: <T>(draft: Draft<T>) => {
-        this.#picture.sent(draft.contract, draft.data);
+        this.#monitor.sent(draft.contract, draft.data);
         if (draft.contract === mesh.InstructIntent || draft.contract === mesh.TurnIntent)
           this.#cost.recordSend(draft, input.kind === 'message');
         if (draft.contract === mesh.ResultEvent) {
           const result = draft.data as mesh.Result;
-          const seen = this.#picture.summary(result.operation);
+          const agentSummary = this.#monitor.summary(result.operation);
           const given = this.#callerTimed.delete(result.operation);
           const cost = { ...this.#cost.take(result.operation) };
-          out.audit({ kind: 'decision', body: { ...operationTotals(result, context.now), ...seen, cost, given } });
+          out.audit({ kind: 'decision', body: { ...operationTotals(result, context.now), ...agentSummary, cost, given } });
         }
         out.send(draft);
       },

@@ -76,7 +76,7 @@ export class MeshPrograms {
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), spending.meter.account];
       const result = await (
-        await this.#connected()
+        await this.#connectedSupervisor()
       ).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
       // The process was stopped to free resources for the others, so run fewer at once. `over` is the exceeded limit.
       if (result.over !== undefined && result.retryable === true) spending.meter.reduceConcurrency();
@@ -108,11 +108,11 @@ export class MeshPrograms {
    * Returns the process supervisor. It is started on first use, because most meshes run no program. A supervisor that has been
    * halted starts no more programs, so a new supervisor replaces it.
    */
-  async #connected(): Promise<SupervisorClient> {
-    const present = this.#supervisor;
-    const isHalted = (await present)?.halted;
-    if (isHalted === false) return present!;
-    if (this.#supervisor === present) this.#supervisor = present === null ? this.#connect() : this.#replace(await present);
+  async #connectedSupervisor(): Promise<SupervisorClient> {
+    const current = this.#supervisor;
+    const isHalted = (await current)?.halted;
+    if (isHalted === false) return current!;
+    if (this.#supervisor === current) this.#supervisor = current === null ? this.#connect() : this.#replace(await current);
     return this.#supervisor!;
   }
 
@@ -134,16 +134,17 @@ export class MeshPrograms {
    */
   readonly #runWhenAdmitted: ActivityFunction<JobPayload, JobResult> = async (payload, io) => {
     const began = performance.now();
-    const run = async (): Promise<JobEnd> => this.#run(payload, io);
+    const run = async (): Promise<JobEnd> => this.#runJob(payload, io);
     const recordOutcome = ({ result: { ok }, isOthers }: JobEnd): boolean | null => {
       if (ok) this.#durations.push(performance.now() - began);
       if (this.#durations.length > DURATIONS_KEPT) this.#durations.shift();
       return isOthers ? null : ok;
     };
-    return (await this.#stages().runWhenAdmitted(this.#options.scopesOf(payload.agent), io.signal, run, recordOutcome)).result;
+    return (await this.#stagedAgents().runWhenAdmitted(this.#options.scopesOf(payload.agent), io.signal, run, recordOutcome))
+      .result;
   };
 
-  #stages(): StagedAgents {
+  #stagedAgents(): StagedAgents {
     if (this.#staged !== null) return this.#staged.agents;
     const { home } = this.#options;
     const register = new HaltRegister({ path: join(home, 'halt.db') });
@@ -160,7 +161,7 @@ export class MeshPrograms {
   }
 
   /** Runs the program for the job's capability, within the spending limits. */
-  readonly #run: ActivityFunction<JobPayload, JobEnd> = async ({ job, agent, capability, text }, io) => {
+  readonly #runJob: ActivityFunction<JobPayload, JobEnd> = async ({ job, agent, capability, text }, io) => {
     const { place, programs } = this.#options;
     const program = programs[capability];
     const refused = (answer: string): JobEnd => ({ result: { ok: false, answer, cost: null }, isOthers: true });
@@ -171,10 +172,10 @@ export class MeshPrograms {
     const sandbox = (await detectSandbox()).mode;
     // A job is run with the same activity as an attempt of `skein run`, so it is described as a task. The title equals the text,
     // so that the prompt does not contain it twice.
-    const task = { ...work.WITHOUT_GOAL, ...NO_TASK, id: `job-${job}`, title: text.trim(), text };
+    const task = { ...work.WITHOUT_GOAL, ...UNUSED_TASK_FIELDS, id: `job-${job}`, title: text.trim(), text };
     const payload = { run: 'mesh', repository: place, task, fence: 1, workspace, failures: [], session: null, sandbox };
     const done = await this.#spending.run(program.name, io.signal, (budget) =>
-      this.#agent({ ...payload, agent: program, budget }, { ...io, exec }),
+      this.#runProgram({ ...payload, agent: program, budget }, { ...io, exec }),
     );
     if (typeof done === 'string') return refused(done);
     const { exitCode, ended, over, tail, cost } = done;
@@ -199,7 +200,7 @@ export class MeshPrograms {
   };
 
   /** Starts a program as `skein run` does, but with the job's text as the whole prompt, and without watching a git repository. */
-  readonly #agent: ActivityFunction<work.AgentPayload, work.AgentResult> = agentActivity({
+  readonly #runProgram: ActivityFunction<work.AgentPayload, work.AgentResult> = agentActivity({
     environment: async (names, temp) => childEnv({ from: process.env, temp, port: await freePort(), passEnv: names }),
     loop: () => {
       const detector = new LoopDetector();
@@ -235,4 +236,4 @@ export function programsFor(
 }
 
 /** The fields of a task that have no meaning for a job. */
-const NO_TASK = { needs: [], claims: [], checks: [], agent: null, estimate: 0, given: true };
+const UNUSED_TASK_FIELDS = { needs: [], claims: [], checks: [], agent: null, estimate: 0, given: true };

@@ -55,15 +55,15 @@ interface MapLayout {
 }
 
 /** Lays out `bytes`, which has one byte for each agent by agent number, as a snapshot for the map. */
-export function buildMoment(name: string, bytes: Uint8Array, places: MapLayout): Moment {
-  const sectors = Array.from({ length: places.sectors }, (_, sector) => places.clustersOf(sector));
+export function buildMoment(name: string, bytes: Uint8Array, layout: MapLayout): Moment {
+  const sectors = Array.from({ length: layout.sectors }, (_, sector) => layout.clustersOf(sector));
   const clustersPerSector = Math.max(...sectors.map((clusters) => clusters.length));
-  const { agentsPerCluster } = places;
-  const cells = new Uint8Array(places.sectors * clustersPerSector * agentsPerCluster).fill(255);
+  const { agentsPerCluster } = layout;
+  const cells = new Uint8Array(layout.sectors * clustersPerSector * agentsPerCluster).fill(255);
   const counts = [0, 0, 0, 0, 0, 0];
   for (const [sector, clusters] of sectors.entries())
     for (const [i, cluster] of clusters.entries())
-      for (const [place, agent] of places.members(cluster).entries()) {
+      for (const [place, agent] of layout.members(cluster).entries()) {
         cells[(sector * clustersPerSector + i) * agentsPerCluster + place] = bytes[agent]!;
         counts[bytes[agent]! & 7]! += 1;
       }

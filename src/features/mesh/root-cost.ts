@@ -52,16 +52,16 @@ export class RootCost {
    */
   recordSend({ contract, data, audience, subject }: Draft, isCaused: boolean): void {
     const { operation } = data as mesh.Instruct | mesh.Turn;
-    const bare = { ...(data as object), ...('payload' in (data as object) ? { payload: null } : {}) };
-    const empty = this.#frame.bytes;
+    const withoutPayload = { ...(data as object), ...('payload' in (data as object) ? { payload: null } : {}) };
+    const bytesBefore = this.#frame.bytes;
     const id = this.#ids.next();
     const causation = isCaused ? id : null;
     const metadata = { id, causation, source: `${audience}/mesh`, audience, subject, time: 0, dependsOn: 1 };
-    const added = this.#frame.add(makeEnvelope(contract, bare, metadata));
+    const added = this.#frame.add(makeEnvelope(contract, withoutPayload, metadata));
     assert(added === 'added', `what a root says goes into a frame: ${JSON.stringify(added)}`);
     // A message names one phase, as `<operation>#<phase number>`. The total is for the whole operation.
-    const run = operation.split('#', 1)[0]!;
-    this.#sentBytes.set(run, (this.#sentBytes.get(run) ?? 0) + this.#frame.bytes - empty);
+    const operationId = operation.split('#', 1)[0]!;
+    this.#sentBytes.set(operationId, (this.#sentBytes.get(operationId) ?? 0) + this.#frame.bytes - bytesBefore);
     this.#frame.clear();
   }
 

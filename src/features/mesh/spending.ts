@@ -40,11 +40,11 @@ export class Spending {
 
   constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NO_ALLOWANCES }: ProgramLimits) {
     const { all, ...others } = mergeAllowances(defaultAllowances(costMax), allowances, costMax);
-    const places = agentsMax ?? DEFAULT_CONCURRENCY;
+    const concurrency = agentsMax ?? DEFAULT_CONCURRENCY;
     // Treat the default cost limit like an explicit `costMax`. Programs then reserve their share of it before they start, so that
     // concurrent programs cannot exceed it together.
-    const money = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
-    this.#limits = { agentsMax: places, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...money };
+    const costLimits = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
+    this.#limits = { agentsMax: concurrency, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...costLimits };
     // A program that never reports its cost reserves no budget, so that it does not block those that do.
     this.#agents = agents.map((agent) => ({ ...agent, attemptPrice: agent.attemptPrice ?? (agent.usage === 'none' ? 0 : null) }));
     this.meter = new Meter('mesh', this.#limits, {});
@@ -64,8 +64,8 @@ export class Spending {
     signal: AbortSignal,
     program: (budget: number | null) => Promise<work.AgentResult>,
   ): Promise<work.AgentResult | string> {
-    let allotted = this.#allot(agent);
-    for (; allotted.kind === 'wait'; allotted = this.#allot(agent)) {
+    let allotted = this.#allotBudget(agent);
+    for (; allotted.kind === 'wait'; allotted = this.#allotBudget(agent)) {
       // oxlint-disable-next-line no-await-in-loop -- one look after another
       await after(POLL_MS, undefined, { signal });
     }
@@ -78,7 +78,7 @@ export class Spending {
       return (result = await program(allotted.budget));
     } finally {
       this.#attempts = this.#attempts.filter((each) => each !== running);
-      if (result !== null) this.#count(agent, result);
+      if (result !== null) this.#recordUsage(agent, result);
     }
   }
 
@@ -88,20 +88,20 @@ export class Spending {
   }
 
   /** Decides whether a program gets a budget now, must `wait`, or is `over` a limit. */
-  #allot(agent: string): ReturnType<typeof allot> {
+  #allotBudget(agent: string): ReturnType<typeof allot> {
     const spent = Object.values(this.#used).reduce((all, { cost }) => all + cost, 0);
     const spec = { run: 'mesh', limits: this.#limits, agents: this.#agents };
     const spender: Spender = { spec, used: this.#used, spent };
     const over = findExhaustedLimit(spender, agent);
     if (over !== null) return { kind: 'over', over };
     const running = this.#attempts.filter(({ state }) => state === 'working');
-    const own = running.filter(({ attempts }) => attempts[0]!.agent === agent).length;
-    if (own >= (this.#limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity)) return { kind: 'wait' };
+    const runningOfAgent = running.filter(({ attempts }) => attempts[0]!.agent === agent).length;
+    if (runningOfAgent >= (this.#limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity)) return { kind: 'wait' };
     return allot(spender, this.#attempts, agent, Math.max(1, this.#limits.agentsMax - running.length));
   }
 
   /** Adds a finished job's cost and tokens to the totals. */
-  #count(agent: string, { durationMs, ...usage }: work.AgentResult): void {
+  #recordUsage(agent: string, { durationMs, ...usage }: work.AgentResult): void {
     const [cost, tokens] = [usage.cost ?? 0, usage.tokens ?? 0];
     if (cost + tokens === 0) return;
     this.#attempts.push({ state: 'landed', attempts: [{ agent, budget: null, cost, endedAt: performance.now(), durationMs }] });

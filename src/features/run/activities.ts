@@ -66,8 +66,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   // `resolutionTake` adds the checks for a task that resolves a merge, such as for leftover conflict markers.
   const take = resolutionTake(places, screenedTake(options));
   // The baseline and compose activities, with support for regenerating generated files.
-  const derived = regenerating({ places, pure, checks, mask }, baseline);
-  const probeNeeds = (repository: string): ProbeDependencies => ({
+  const regeneration = regenerating({ places, pure, checks, mask }, baseline);
+  const probeDependencies = (repository: string): ProbeDependencies => ({
     checks: checks(repository),
     places,
     services: () => services().variables(),
@@ -103,7 +103,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   };
   const table: WorkTable = {
     'work.baseline': (payload, io) =>
-      mergingBaseline(places, derived.baseline)(payload, confine('baseline', payload.repository, io)),
+      mergingBaseline(places, regeneration.baseline)(payload, confine('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
@@ -120,16 +120,16 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     'work.take': (payload, io) =>
       usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),
     'work.vet': (payload, io) =>
-      vetActivity(probeNeeds(payload.repository))(
+      vetActivity(probeDependencies(payload.repository))(
         payload,
         confineWithGoalAccess(payload.task.id, payload, io, payload.task.judge),
       ),
     'work.probe': (payload, io) =>
-      probeActivity(probeNeeds(payload.repository))(
+      probeActivity(probeDependencies(payload.repository))(
         payload,
         confineWithGoalAccess(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
-    'work.compose': (payload, io) => derived.compose(payload, confine(payload.task, payload.repository, io)),
+    'work.compose': (payload, io) => regeneration.compose(payload, confine(payload.task, payload.repository, io)),
     'work.check': (payload, io) => groupingLandedChecks(check)(payload, confine(payload.task, payload.repository, io)),
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': discardActivity({ places }),

@@ -130,7 +130,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     const { agentsMax, agentsShared = false } = options.limits;
     // Decides when an agent may start: the machine must have a free slot, and after a halt the agents resume in stages. With
     // `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among them.
-    const staged = new StagedAgents({
+    const agentSlots = new StagedAgents({
       register: halts,
       scope: `run/${run}`,
       scopes: ['global', ...scopes],
@@ -161,21 +161,21 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       for (const listener of listeners) listener(news);
     };
     // The long-running helper programs of the run's goals, created on first use.
-    let started: Services | null = null;
+    let services: Services | null = null;
     const getServices = (): Services => {
-      if (started === null) {
+      if (services === null) {
         const { spec } = requireView(host).run;
-        const inside = goalServiceExec(exec, repository, places, run);
-        started = createServices({
+        const serviceExec = goalServiceExec(exec, repository, places, run);
+        services = createServices({
           repository,
           run,
           specs: spec.services,
           sandbox: spec.sandbox,
-          exec: inside,
+          exec: serviceExec,
           env: process.env,
         });
       }
-      return started;
+      return services;
     };
     const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
       const { cost, tokens, session, isEstimate } = usage;
@@ -196,7 +196,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       supplied: options.memory,
     });
     const askMemory = memory.answer.bind(memory);
-    const local = createWorkActivities({
+    const localActivities = createWorkActivities({
       places,
       passEnv: options.passEnv,
       pure,
@@ -216,12 +216,12 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         connected.promise,
         repository,
         withRemoteAgents(
-          local,
+          localActivities,
           machines,
-          { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged },
-          (table) => withAgentSlots(table, staged, onWait),
+          { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged: agentSlots },
+          (table) => withAgentSlots(table, agentSlots, onWait),
         ),
-        memory.withObjections(reviewerActivity(local)),
+        memory.withObjections(reviewerActivity(localActivities)),
       ),
       atOnce: { 'work.check': options.limits.checksMax, 'work.agent': agentsMax + (options.limits.agentsElsewhere ?? 0) },
       halts,
@@ -257,7 +257,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       -1,
       0,
       () => supervisor.close(),
-      async () => started?.close(),
+      async () => services?.close(),
     );
     closers.unshift(await openCheckoutPool(places, run)); // closed last
     connected.resolve(supervisor);
@@ -330,15 +330,15 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       await host.send(work.ResumeIntent, { run, ...resume });
     }
     // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.
-    const watching = watchRun(places.haltRecord, run, scopes, {
+    const haltWatcher = watchRun(places.haltRecord, run, scopes, {
       drain: (why) => host.send(work.DrainIntent, { run, why }),
       kill: (why) => host.send(work.KillIntent, { run, why }),
       hold: (held) => host.send(work.HoldIntent, { run, scopes: held }),
     });
-    closers.push(() => watching.close());
+    closers.push(() => haltWatcher.close());
     host.awaitSettled();
     const before = await initialFingerprint;
-    const ended = finish(host, places, run, closeAll).then((view) => memory.addTo(view));
+    const ended = awaitEndAndClose(host, places, run, closeAll).then((view) => memory.addTo(view));
     const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {}); // the run ended before it received the message
     return {
       run,
@@ -425,7 +425,7 @@ async function orCannotStart<T>(starting: Promise<T>): Promise<T> {
   }
 }
 
-async function finish(host: WorkHost, places: Places, run: string, closeAll: () => Promise<void>): Promise<RunView> {
+async function awaitEndAndClose(host: WorkHost, places: Places, run: string, closeAll: () => Promise<void>): Promise<RunView> {
   try {
     const view = await host.settled;
     await closeAll();

@@ -27,7 +27,7 @@ import { createPureThread, createWorkActivities } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 
 /** The file in the run's directory that identifies the process which owns the run. */
-const OWNER = 'worker.json';
+const OWNER_FILE = 'worker.json';
 
 export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'onUsage' | 'askMemory' | 'access' | 'agents'> {
   readonly limits: work.Limits;
@@ -47,11 +47,11 @@ export interface UnrecordedRun {
  * run. Its programs are killed when this process ends.
  */
 export async function openUnrecordedRun(top: string, run: string, options: UnrecordedOptions): Promise<UnrecordedRun> {
-  const { limits, scopes = [], ...given } = options;
+  const { limits, scopes = [], ...activityOptions } = options;
   const places = repositoryPlaces(top);
   await mkdir(places.workspaces(run), { recursive: true });
   await mkdir(places.runDirectory(run), { recursive: true });
-  await writeFile(join(places.runDirectory(run), OWNER), JSON.stringify(ownIdentity()));
+  await writeFile(join(places.runDirectory(run), OWNER_FILE), JSON.stringify(ownIdentity()));
   // The supervisor lists the processes that it starts in this file.
   const record = join(places.workspaces(run), 'processes.jsonl');
   const halt = {
@@ -76,7 +76,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     );
   const noServices = createServices({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
   return {
-    table: createWorkActivities({ ...given, places, pure, services: () => noServices, say: () => {}, meter }),
+    table: createWorkActivities({ ...activityOptions, places, pure, services: () => noServices, say: () => {}, meter }),
     io: { exec: rejectOnInterruption(exec), blobs: fileBlobs(places.blobs(run)) },
     close: async (): Promise<void> => {
       await supervisor.close();
@@ -97,7 +97,7 @@ export async function removeUnrecordedRun(top: string, run: string): Promise<voi
 export async function removeOrphanedRuns(top: string, prefix: string): Promise<void> {
   const runs = join(repositoryPlaces(top).home, 'runs');
   for (const run of existsSync(runs) ? readdirSync(runs) : []) {
-    const owner = join(runs, run, OWNER);
+    const owner = join(runs, run, OWNER_FILE);
     if (run.startsWith(prefix) && existsSync(owner) && !isOwnerAlive(owner)) await removeUnrecordedRun(top, run);
   }
 }

@@ -51,16 +51,16 @@ export class WorkHost {
   readonly #projection = new RunProjection();
   readonly #listeners = new Set<(view: RunView) => void>();
   readonly #settled = Promise.withResolvers<RunView>();
-  readonly #name: ReturnType<typeof runHostIdentity>;
+  readonly #identity: ReturnType<typeof runHostIdentity>;
   #host: OpenHost | null = null;
   #halted: string | null = null;
-  #notify: NodeJS.Timeout | null = null;
-  #awaiting = false;
+  #notifyTimer: NodeJS.Timeout | null = null;
+  #maySettle = false;
   #closing = false;
 
   constructor(options: WorkHostOptions) {
     this.#options = options;
-    this.#name = runHostIdentity(options.repository, options.run);
+    this.#identity = runHostIdentity(options.repository, options.run);
     this.#settled.promise.catch(() => {}); // avoids an unhandled rejection if no caller awaits `settled`
   }
 
@@ -71,7 +71,7 @@ export class WorkHost {
 
   async open(): Promise<void> {
     const { places, run, telemetry, halts, scopes, record = false, ...activities } = this.#options;
-    const { realm, host } = this.#name;
+    const { realm, host } = this.#identity;
     this.#host = await openHost({
       realm,
       name: host,
@@ -99,7 +99,7 @@ export class WorkHost {
    * was just reopened would settle at once.
    */
   awaitSettled(): void {
-    this.#awaiting = true;
+    this.#maySettle = true;
     this.#checkSettled();
   }
 
@@ -114,7 +114,7 @@ export class WorkHost {
 
   /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
   async send<T>(contract: Contract<T>, data: T): Promise<void> {
-    const { realm } = this.#name;
+    const { realm } = this.#identity;
     // Skein sends these three kinds of message by itself, sometimes in bursts, so they are not attributed to the operator.
     const sourceField = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
       ? {}
@@ -134,7 +134,7 @@ export class WorkHost {
 
   async close(): Promise<void> {
     this.#closing = true;
-    if (this.#notify !== null) clearTimeout(this.#notify);
+    if (this.#notifyTimer !== null) clearTimeout(this.#notifyTimer);
     await this.#host?.close();
   }
 
@@ -143,9 +143,9 @@ export class WorkHost {
     apply();
     if (this.#projection.changes === before) return;
     this.#checkSettled();
-    if (this.#notify !== null || this.#closing) return;
-    this.#notify = setTimeout(() => {
-      this.#notify = null;
+    if (this.#notifyTimer !== null || this.#closing) return;
+    this.#notifyTimer = setTimeout(() => {
+      this.#notifyTimer = null;
       const view = this.#projection.view();
       if (view !== null) for (const listener of this.#listeners) listener(view);
     }, VIEW_MS_MIN);
@@ -153,6 +153,6 @@ export class WorkHost {
 
   #checkSettled(): void {
     const { phase } = this.#projection;
-    if (this.#awaiting && (phase === 'finished' || phase === 'stopped')) this.#settled.resolve(this.#projection.view()!);
+    if (this.#maySettle && (phase === 'finished' || phase === 'stopped')) this.#settled.resolve(this.#projection.view()!);
   }
 }

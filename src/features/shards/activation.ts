@@ -100,14 +100,14 @@ export class Activation {
   }
 
   /** Runs a handler under the role. Rejects with `InterruptedError` unless the lease was held from its start to its end. */
-  async underRole<T>(signal: AbortSignal, act: (signal: AbortSignal, roleFence: number | null) => Promise<T>): Promise<T> {
+  async underRole<T>(signal: AbortSignal, handler: (signal: AbortSignal, roleFence: number | null) => Promise<T>): Promise<T> {
     const [lease, term] = [this.#lease, this.#term];
-    if (lease === null) return act(signal, null);
+    if (lease === null) return handler(signal, null);
     const { token } = lease;
-    const lost = new InterruptedError(`this shard does not hold the role ${this.#options.role}`);
-    if (term === null || token === null) throw lost;
-    return this.#trackRunning(() => act(AbortSignal.any([signal, term.signal]), token)).finally(() => {
-      if (term.signal.aborted || lease.token !== token) throw lost;
+    const lostError = new InterruptedError(`this shard does not hold the role ${this.#options.role}`);
+    if (term === null || token === null) throw lostError;
+    return this.#trackRunning(() => handler(AbortSignal.any([signal, term.signal]), token)).finally(() => {
+      if (term.signal.aborted || lease.token !== token) throw lostError;
     });
   }
 
@@ -137,10 +137,10 @@ export class Activation {
     this.refresh();
   }
 
-  async #trackRunning<T>(act: () => Promise<T>): Promise<T> {
+  async #trackRunning<T>(handler: () => Promise<T>): Promise<T> {
     this.#running += 1;
     try {
-      return await act();
+      return await handler();
     } finally {
       this.#running -= 1;
     }

@@ -34,14 +34,14 @@ export class Helpers {
    */
   async start({ name, kind, capabilities }: fleet.StartCall, register: Register, closed: AbortSignal): Promise<null> {
     const { handlers, room, haltScopes } = this.#settings;
-    const only = <T>(all: Iterable<readonly [string, T]>): Record<string, T> =>
+    const pickCapabilities = <T>(all: Iterable<readonly [string, T]>): Record<string, T> =>
       Object.fromEntries([...all].filter(([capability]) => capabilities.includes(capability)));
     const helper: ShardOptions = {
       ...this.#options,
       name,
       kind,
-      work: only(handlers),
-      requires: only(room.access?.requirements ?? []),
+      work: pickCapabilities(handlers),
+      requires: pickCapabilities(room.access?.requirements ?? []),
       haltScopes: haltScopes.filter(isHaltScope),
       origin: room.me,
     };
@@ -70,21 +70,21 @@ export class Helpers {
   async #startHere(options: ShardOptions, register: Register, closed: AbortSignal): Promise<void> {
     closed.throwIfAborted();
     const { name, origin = '' } = options;
-    const held = Promise.withResolvers<void>();
+    const leaseAcquired = Promise.withResolvers<void>();
     let helper: Shard | null = null;
     const nameLease = new HeldLease({
       ...leaseOptions(register, `place/${name}`, origin),
-      onHeld: () => held.resolve(),
+      onHeld: () => leaseAcquired.resolve(),
       onLost: () => void helper?.close(),
     });
-    const late = setTimeout(
-      () => held.reject(new ActivityError(`helper ${name} is already running`, { retryable: true })),
+    const timeout = setTimeout(
+      () => leaseAcquired.reject(new ActivityError(`helper ${name} is already running`, { retryable: true })),
       NAME_WAIT_MS,
     );
-    const giveUp = (): void => held.reject(closed.reason);
-    closed.addEventListener('abort', giveUp);
+    const onClosed = (): void => leaseAcquired.reject(closed.reason);
+    closed.addEventListener('abort', onClosed);
     try {
-      await held.promise;
+      await leaseAcquired.promise;
       const opened = (helper = await this.#openShard(options));
       this.#open.add(opened);
       void opened.closed.then(() => {
@@ -95,8 +95,8 @@ export class Helpers {
       nameLease.release();
       throw error;
     } finally {
-      clearTimeout(late);
-      closed.removeEventListener('abort', giveUp);
+      clearTimeout(timeout);
+      closed.removeEventListener('abort', onClosed);
     }
   }
 }

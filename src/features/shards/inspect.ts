@@ -51,22 +51,22 @@ export interface ShardsReading {
 export async function readShards(home: string, group: string | null = null): Promise<ShardsReading> {
   const hosts = join(home, 'hosts');
   const tables = [fleet.SHARD_TABLE, fleet.NEED_TABLE, fleet.DUTY_TABLE, fleet.ENTITY_TABLE, fleet.ENDED_TABLE];
-  const only = tables.map((table) => [fleet.FLEET_ACTOR, table] as const);
+  const tableFilter = tables.map((table) => [fleet.FLEET_ACTOR, table] as const);
   const stores: StoreReading[] = [];
   const unreadable: { path: string; detail: string }[] = [];
   for (const id of existsSync(hosts) ? readdirSync(hosts) : []) {
     const path = join(hosts, id, 'store.db');
     try {
       if (!existsSync(path) || readStoreStatus(path) === null) continue;
-      const store = readStore(path, only);
+      const store = readStore(path, tableFilter);
       if (store.records.length > 0 && (group === null || store.realm === group)) stores.push(store);
     } catch (error) {
       unreadable.push({ path, detail: errorMessage(error) });
     }
   }
   const shards = (await Promise.all(stores.map((store) => readShard(home, store)))).filter((shard) => shard !== null);
-  const newest = new Map(stores.toSorted(byFreshness).map((store) => [store.realm, store]));
-  const health = [...newest].flatMap(([realm, { records }]) => {
+  const freshestByRealm = new Map(stores.toSorted(byFreshness).map((store) => [store.realm, store]));
+  const health = [...freshestByRealm].flatMap(([realm, { records }]) => {
     const state = new SharedState();
     state.apply(records, true);
     return state.health().map((node) => ({ fleet: realm, ...node }));

@@ -19,21 +19,21 @@ import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptio
 const LEASE_MS_MAX = 60_000; // a lease is also the time to live of a heartbeat
 
 /** Returns the rule for a string that can go into a message: 1 to `max` characters, without control characters. */
-function label(max: number): OptionRule {
+function labelRule(max: number): OptionRule {
   const test = (value: unknown): boolean =>
     typeof value === 'string' && value !== '' && value.length <= max && value.isWellFormed() && !/\p{Cc}/u.test(value);
   return is.rule(`1 to ${max} characters, without control characters`, test);
 }
 
-export const anId: OptionRule = label(128);
-export const anEntityType: OptionRule = label(200);
+export const anId: OptionRule = labelRule(128);
+export const anEntityType: OptionRule = labelRule(200);
 export const aCapability: OptionRule = is.matching(fleet.CAPABILITY, 'a contract, or a name of lower-case letters, digits and _');
-const aScope = is.recordOf(label(128));
+const aScope = is.recordOf(labelRule(128));
 const aTrustLevel = is.integer(TRUST_MIN, TRUST_MAX);
 const aConcurrency = is.rule('an integer of at least 1', (n) => n === Infinity || (Number.isInteger(n) && Number(n) >= 1));
-const aSpan = is.integer(0);
+const aDurationMs = is.integer(0);
 
-const SHARD: OptionRules<ShardOptions> = {
+const SHARD_RULES: OptionRules<ShardOptions> = {
   home: is.required(is.path),
   nats: is.anything,
   name: is.required(anId),
@@ -44,10 +44,15 @@ const SHARD: OptionRules<ShardOptions> = {
   offers: is.listOf(is.shape({ contract: is.required(aContract), handler: is.required(is.function) })),
   concurrency: aConcurrency,
   atOnce: aConcurrency,
-  timing: is.shape({ beatMs: is.integer(1, TIMER_MS_MAX), leaseMs: is.integer(3, LEASE_MS_MAX), offerMs: aSpan, drainMs: aSpan }),
+  timing: is.shape({
+    beatMs: is.integer(1, TIMER_MS_MAX),
+    leaseMs: is.integer(3, LEASE_MS_MAX),
+    offerMs: aDurationMs,
+    drainMs: aDurationMs,
+  }),
   growth: is.shape({ fullMs: is.number(0), idleMs: is.number(0), coolMs: is.number(0), helpersMax: is.integer(0, 1024) }),
   start: is.function,
-  origin: label(256),
+  origin: labelRule(256),
   role: anId,
   peers: is.recordOf(is.shape({ trust: aTrustLevel, authorities: is.listOf(anId) })),
   requires: is.recordOf(is.shape({ trust: aTrustLevel, authority: anId })),
@@ -67,7 +72,7 @@ export const NEED_RULES: OptionRules<NeedOptions> = {
   key: is.text,
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
   correlation: anId,
-  caller: label(256),
+  caller: labelRule(256),
 };
 export const SHARE_RULES: OptionRules<ShareOptions> = { type: anEntityType, scope: aScope };
 export const FILTER_RULES: OptionRules<EntityFilter> = SHARE_RULES;
@@ -86,7 +91,7 @@ export interface ShardSettings {
 
 /** Validates the options and derives the shard's settings. Throws `InvalidOptionError`. */
 export function resolveShardSettings(options: ShardOptions): ShardSettings {
-  checkOptions<ShardOptions>('openShard', options, SHARD);
+  checkOptions<ShardOptions>('openShard', options, SHARD_RULES);
   const { name, kind = 'domain', origin, role, fleet: realm = 'fleet' } = options;
   const atOnce = options.concurrency ?? options.atOnce;
   if (options.atOnce !== undefined && options.atOnce !== atOnce)
@@ -97,7 +102,9 @@ export function resolveShardSettings(options: ShardOptions): ShardSettings {
   // A helper is a shard that autoscaling starts for another shard, its `origin`. Helper names are reused, possibly on machines
   // with different signing keys, so a helper's host name includes the end of the origin's address.
   const hostName = origin === undefined ? name : `${name}-${origin.slice(-12)}`;
-  const grants = Object.entries(options.peers ?? {}).map(([peer, grant]) => [hostAddress(realm, peer), defined(grant)] as const);
+  const grants = Object.entries(options.peers ?? {}).map(
+    ([peer, grant]) => [hostAddress(realm, peer), withoutUndefined(grant)] as const,
+  );
   const room: FleetActorOptions = {
     me: hostAddress(realm, hostName),
     name,
@@ -105,15 +112,15 @@ export function resolveShardSettings(options: ShardOptions): ShardSettings {
     scope: { ...options.scope },
     capabilities: [...handlers.keys()],
     group: formatSubject(realm, 'group', 'shards'),
-    timing: defined(options.timing ?? {}),
-    growth: defined(options.growth ?? {}),
+    timing: withoutUndefined(options.timing ?? {}),
+    growth: withoutUndefined(options.growth ?? {}),
     access: { grants: new Map(grants), requirements: collectRequirements(options, handlers) },
     ...(atOnce === undefined ? {} : { atOnce }),
     ...(origin === undefined ? {} : { origin }),
     ...(role === undefined ? {} : { role }),
   };
-  const named = [`host/${realm}/${hostName}`, `agent/${name}`, ...(role === undefined ? [] : [`agent/${role}`])];
-  const scopes = withAncestors([`host/${hostId(realm, hostName)}`, ...named, ...(options.haltScopes ?? [])]);
+  const namedScopes = [`host/${realm}/${hostName}`, `agent/${name}`, ...(role === undefined ? [] : [`agent/${role}`])];
+  const scopes = withAncestors([`host/${hostId(realm, hostName)}`, ...namedScopes, ...(options.haltScopes ?? [])]);
   return { realm, hostName, room, handlers, haltScopes: [...new Set(scopes)] };
 }
 
@@ -145,16 +152,16 @@ function collectRequirements(
   for (const [key, required] of Object.entries(requires)) {
     const capability = types.includes(key) ? capabilityOf({ type: key }) : key;
     if (!handlers.has(capability)) {
-      const near = nearest(key, [...handlers.keys(), ...types]);
-      const advice = near === null ? '' : `; did you mean "${near}"?`;
+      const suggestion = nearest(key, [...handlers.keys(), ...types]);
+      const advice = suggestion === null ? '' : `; did you mean "${suggestion}"?`;
       throw new InvalidOptionError(`shard ${name}: "requires" names "${key}", for which it has no handler${advice}`);
     }
-    requirements.set(capability, defined(required));
+    requirements.set(capability, withoutUndefined(required));
   }
   return requirements;
 }
 
 /** A deep copy without the properties that are `undefined`, which would override defaults. */
-function defined<T extends object>(value: T): T {
+function withoutUndefined<T extends object>(value: T): T {
   return JSON.parse(JSON.stringify(value)) as T;
 }

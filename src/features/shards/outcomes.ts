@@ -14,7 +14,7 @@ export type RequestEnd =
  * The outcome for a request that is no longer stored. The host remembers an idempotency key for longer than the actor keeps its
  * request.
  */
-const FORGOTTEN: RequestEnd = {
+const EXPIRED_OUTCOME: RequestEnd = {
   status: 'failed',
   code: 'expired',
   detail:
@@ -23,24 +23,24 @@ const FORGOTTEN: RequestEnd = {
 
 export class Outcomes {
   /** The outcome of each stored request, or null while it is open. */
-  readonly #ends = new Map<string, RequestEnd | null>();
+  readonly #outcomes = new Map<string, RequestEnd | null>();
   readonly #waiting = new Map<string, Set<(end: RequestEnd) => void>>();
 
   /**
    * Applies the actor's committed writes. If `loaded` is true, they are all of its stored records and replace what is known here.
    */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
-    if (loaded) this.#ends.clear();
+    if (loaded) this.#outcomes.clear();
     for (const { room, table, key, value } of writes) {
       if (room !== fleet.FLEET_ACTOR || table !== fleet.NEED_TABLE) continue;
-      if (value === null) this.#ends.delete(key);
+      if (value === null) this.#outcomes.delete(key);
       else this.#set(key, (JSON.parse(value) as { readonly end: fleet.NeedEnd | null }).end);
     }
   }
 
   /** Whether the request ended in a way that allows its idempotency key to be used again. */
   isReleased(id: string): boolean {
-    const end = this.#ends.get(id);
+    const end = this.#outcomes.get(id);
     return end?.status === 'failed' && (end.code === 'halted' || end.code === 'cancelled');
   }
 
@@ -50,8 +50,8 @@ export class Outcomes {
 
   /** Resolves with the request's outcome, or with null if the signal aborts first. */
   waitForEnd(id: string, signal: AbortSignal | undefined): Promise<RequestEnd | null> {
-    const known = this.#ends.get(id);
-    if (known !== null) return Promise.resolve(known ?? FORGOTTEN);
+    const known = this.#outcomes.get(id);
+    if (known !== null) return Promise.resolve(known ?? EXPIRED_OUTCOME);
     if (signal?.aborted === true) return Promise.resolve(null);
     return new Promise((resolve) => {
       const waiting = this.#waiting.get(id) ?? new Set();
@@ -69,11 +69,11 @@ export class Outcomes {
 
   /** Marks every open request as failed with the code `closed`, so that present and future `waitForEnd` calls return. */
   close(detail: string): void {
-    for (const [id, end] of this.#ends) if (end === null) this.#set(id, { status: 'failed', code: 'closed', detail });
+    for (const [id, end] of this.#outcomes) if (end === null) this.#set(id, { status: 'failed', code: 'closed', detail });
   }
 
   #set(id: string, end: RequestEnd | null): void {
-    this.#ends.set(id, end);
+    this.#outcomes.set(id, end);
     if (end !== null) for (const settle of this.#waiting.get(id) ?? []) settle(end);
   }
 }

@@ -48,7 +48,7 @@ import type {
 } from './types.ts';
 import { toStrictJson, type Values } from './values.ts';
 
-const WITHIN_MS = 10 * 60_000;
+const DEFAULT_TIMEOUT_MS = 10 * 60_000;
 const POLL_MS = 20;
 const OUTBOX_DRAIN_MS = 10_000; // how long a retired shard waits for its outbox to drain: enough for two redeliveries
 const KEY_CHARS_MAX = 1024; // the limit for an envelope's idempotency key
@@ -113,31 +113,35 @@ export class OpenShard implements Shard {
 
   need<T, R, I = never>(contract: Contract<T, R, I>, input: NoInfer<T | I>, options?: NeedOptions): Promise<NeedAnswer<R>>;
   need(capability: string, input?: unknown, options?: NeedOptions): Promise<NeedAnswer>;
-  async need(what: Contract | string, input: unknown = null, options: NeedOptions = {}): Promise<NeedAnswer> {
-    const contract = isContract(what) ? what : null;
-    const capability = contract === null ? (what as string) : capabilityOf(contract);
+  async need(target: Contract | string, input: unknown = null, options: NeedOptions = {}): Promise<NeedAnswer> {
+    const contract = isContract(target) ? target : null;
+    const capability = contract === null ? (target as string) : capabilityOf(contract);
     checkArgument('need', 'capability', capability, aCapability);
     checkOptions<NeedOptions>('need', options, NEED_RULES);
-    const { urgency = 'medium', entity, scope, withinMs = WITHIN_MS, key, signal, correlation, caller } = options;
-    const named = contract?.type ?? capability;
-    const label = `the input of ${named}`;
+    const { urgency = 'medium', entity, scope, withinMs = DEFAULT_TIMEOUT_MS, key, signal, correlation, caller } = options;
+    const requestName = contract?.type ?? capability;
+    const label = `the input of ${requestName}`;
     const json = toStrictJson(contract === null ? input : contract.parse(input, label), label);
     const optional = copyJson({ entity_id: entity, scope, correlation, caller }, 'the options') as Partial<fleet.Asked>;
-    const cancelled = (): Error => new CancelledError(`the request for ${named} was cancelled`, { cause: signal?.reason });
-    if (signal?.aborted === true) throw cancelled();
+    const cancelledError = (): Error =>
+      new CancelledError(`the request for ${requestName} was cancelled`, { cause: signal?.reason });
+    if (signal?.aborted === true) throw cancelledError();
     if (this.#isClosing) return { ok: false, code: 'closed', detail: `${this.name} is closed: reopen it, or use another shard` };
 
     // Submit the request, wait for its outcome, and validate the result against the contract, if there is one.
     const { values, outcomes } = this.#parts;
     const stored = await values.store(json, label, withinMs);
-    const answer = await this.#ask({ need_type: capability, input: stored, urgency, within_ms: withinMs, ...optional }, key);
+    const answer = await this.#submitRequest(
+      { need_type: capability, input: stored, urgency, within_ms: withinMs, ...optional },
+      key,
+    );
     const { id } = answer;
     if (id === undefined) return { ok: false, code: answer.code ?? 'closed', detail: answer.refused! };
     const end = await outcomes.waitForEnd(id, signal);
     if (end === null) {
       // The caller aborted. Cancel the request, unless another caller with the same idempotency key still waits for it.
       if (!outcomes.isAwaited(id)) await this.#sendToActor(fleet.CancelIntent, { request_id: id }).catch(ignoreClosed);
-      throw cancelled();
+      throw cancelledError();
     }
     if (end.status === 'failed') return { ok: false, code: end.code ?? 'failed', detail: end.detail };
     const result = await values.load(end.result);
@@ -145,7 +149,7 @@ export class OpenShard implements Shard {
     try {
       return {
         ok: true,
-        result: expected === null ? result : validateReceived(expected, result, `the result of ${named}`),
+        result: expected === null ? result : validateReceived(expected, result, `the result of ${requestName}`),
         by: end.by,
       };
     } catch (error) {
@@ -261,7 +265,7 @@ export class OpenShard implements Shard {
    * `after <id of the earlier message or request>`. Every caller derives the same keys, so callers with the same original key
    * still share one request.
    */
-  async #ask(request: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
+  async #submitRequest(request: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
     const id = randomBytes(16).toString('hex') as Id;
     const { correlation } = request;
     const envelopeFields = {
@@ -276,8 +280,8 @@ export class OpenShard implements Shard {
     if (answer === undefined) return { refused: this.#pendingDetail };
     // The answer is to this very message, so the key was new.
     if (answer.message === id) return answer;
-    if (answer.id === undefined) return this.#ask(request, `after ${answer.message}`);
-    if (this.#parts.outcomes.isReleased(answer.id)) return this.#ask(request, `after ${answer.id}`);
+    if (answer.id === undefined) return this.#submitRequest(request, `after ${answer.message}`);
+    if (this.#parts.outcomes.isReleased(answer.id)) return this.#submitRequest(request, `after ${answer.id}`);
     if (answer.checksum !== undefined && answer.checksum !== requestChecksum(request)) {
       const why = `request ${answer.id} has its idempotency key, but a different capability, entity or input`;
       process.emitWarning(`a request for ${request.need_type} gets the answer to another: ${why}`, 'SkeinWarning');

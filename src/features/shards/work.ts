@@ -68,7 +68,7 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
   } catch (cause) {
     // The shard lost its role. That is not a failure of the request.
     if (cause instanceof InterruptedError) throw cause;
-    throw new ActivityError(errorMessage(cause).toWellFormed(), { retryable: !isFinal(cause), cause });
+    throw new ActivityError(errorMessage(cause).toWellFormed(), { retryable: !isNonRetryable(cause), cause });
   } finally {
     if (context.running.get(call.request) === cancel) context.running.delete(call.request);
   }
@@ -78,7 +78,7 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
  * Whether an error must not be retried. It compares names, because this feature does not import the flows' `NonRetryableError`,
  * and a handler's module may have loaded another copy of this package.
  */
-function isFinal(error: unknown): boolean {
+function isNonRetryable(error: unknown): boolean {
   return error instanceof Error && ['GiveUp', 'NonRetryableError', 'MessageFailedError'].includes(error.name);
 }
 

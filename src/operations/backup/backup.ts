@@ -143,9 +143,9 @@ class Backup {
    */
   readonly #encryptionKeys = new Map<string, Buffer>();
   /** The names of the ledgers that the copied witness has countersigned. */
-  #witnessed: readonly string[] = [];
+  #witnessedLedgers: readonly string[] = [];
   /** Whether two related parts were copied at inconsistent times. */
-  #isTorn = false;
+  #isInconsistent = false;
   #refs: Map<string, string> = new Map();
 
   constructor(places: Places, { top: repository, hasGit }: BackupSite, staging: string, options: BackupOptions) {
@@ -160,23 +160,26 @@ class Backup {
   async write(): Promise<BackupReport | null> {
     const { file, passphrase, version, onStep } = this.#options;
     const { home, witness } = this.#places;
-    const found = listStateFiles(home);
+    const stateFiles = listStateFiles(home);
     // Copy the witness's database first. It records the size of each ledger, so if it were newer than the copy of a ledger, that
     // ledger would look truncated.
-    if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
+    if (existsSync(witness))
+      this.#witnessedLedgers = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
     const { stores } = findLedgerStores(
       this.#places,
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
     );
     const names = new Map([...stores].map(([name, path]) => [path, name]));
-    for (const { path, kind } of found)
+    for (const { path, kind } of stateFiles)
       if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) this.#encryptionKeys.set(path, readFileSync(join(home, path)));
-    const secrets = found.filter(({ kind }) => kind === 'secret');
-    const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobDirectory(path) : [])));
+    const secrets = stateFiles.filter(({ kind }) => kind === 'secret');
+    const blobs = new Set(
+      stateFiles.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobDirectory(path) : [])),
+    );
     // The archive needs its parts sorted by path. `soft` files can be recreated and are left out. Private keys (`secret`) and
     // blobs are added by steps of their own.
     const parts: readonly Step[] = [
-      ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
+      ...stateFiles.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
       ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
       { path: BUNDLE, kind: 'bundle' as const },
       ...(passphrase === null ? [] : [{ path: KEYS, kind: 'keys' as const }]),
@@ -249,14 +252,14 @@ class Backup {
     names: ReadonlyMap<string, string>,
   ): Promise<string | Uint8Array | null> {
     if (this.#copiedEarly.has(path)) return this.#copiedEarly.get(path) ?? null;
-    if (kind === 'bundle') return this.#bundle();
+    if (kind === 'bundle') return this.#writeBundle();
     if (kind === null) return this.#leaveOut(path, 'not a file that Skein manages');
     const original = join(this.#places.home, path);
     if (!existsSync(original)) return null; // its run was deleted in the meantime
-    if (kind === 'store') return this.#store(path, names.get(original));
+    if (kind === 'store') return this.#stageStore(path, names.get(original));
     if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(original);
     const keys = this.#encryptionKeys.get(path);
-    this.#isTorn ||= keys?.equals(readFileSync(original)) === false;
+    this.#isInconsistent ||= keys?.equals(readFileSync(original)) === false;
     return kind === 'database' ? this.#stageOrLeaveOut(path) : (keys ?? original);
   }
 
@@ -265,9 +268,9 @@ class Backup {
    * it could be copied.
    */
   #isIncomplete(): boolean {
-    const kept = new Set(this.#ledgers.map(({ name }) => name));
-    const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
-    return this.#isTorn || this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
+    const copiedLedgers = new Set(this.#ledgers.map(({ name }) => name));
+    const stillWitnessed = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
+    return this.#isInconsistent || this.#witnessedLedgers.some((name) => !copiedLedgers.has(name) && !stillWitnessed.has(name));
   }
 
   #leaveOut(path: string, why: string): null {
@@ -298,7 +301,7 @@ class Backup {
   }
 
   /** Stages a store and verifies the copy of its ledger, `name`. Returns the path of the copy, or null to leave it out. */
-  #store(path: string, name: string | undefined): string | null {
+  #stageStore(path: string, name: string | undefined): string | null {
     const staged = this.#stageOrLeaveOut(path);
     if (staged === null) return null;
     // A restore finds each ledger by its name. A store that never finished opening has no ledger, and is skipped silently.
@@ -310,9 +313,9 @@ class Backup {
     const { sound, entries, finding } = verifyNamedLedger(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     // The copy fails although the original passes, if the witness first saw this ledger after the witness was copied.
-    if (!sound && !this.#witnessed.includes(name)) {
+    if (!sound && !this.#witnessedLedgers.includes(name)) {
       const originalResult = verifyNamedLedger(this.#places, name, join(this.#places.home, path));
-      this.#isTorn ||= originalResult.sound && originalResult.witnessed > 0;
+      this.#isInconsistent ||= originalResult.sound && originalResult.witnessed > 0;
     }
     const run = /^run\/(\d+)$/.exec(name)?.[1];
     const isLive = run !== undefined && readStoreStatus(staged)?.opened?.alive === true;
@@ -322,7 +325,7 @@ class Backup {
   }
 
   /** Writes Skein's refs to a git bundle and returns its path, or null if there are no refs. */
-  async #bundle(): Promise<string | null> {
+  async #writeBundle(): Promise<string | null> {
     if (!this.#hasGit) {
       const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
       return hasRuns ? this.#leaveOut(BUNDLE, 'the branches of the runs are in a git repository that was not found') : null;
@@ -332,12 +335,12 @@ class Backup {
     const io = { exec: direct };
     this.#refs = await bundleRefs(io, this.#repository, to);
     // All working trees of a repository share its refs, so leave out the refs of runs that belong to other working trees.
-    const others = (await workingTrees(io, this.#repository))
+    const otherTrees = (await workingTrees(io, this.#repository))
       .filter((top) => top !== this.#repository)
       .map((top) => repositoryPlaces(top));
     for (const ref of this.#refs.keys()) {
       const run = /^refs\/(?:heads\/skein|skein\/base|skein)\/(\d+)/.exec(ref)?.[1];
-      if (run !== undefined && others.some((places) => existsSync(places.runDirectory(run)))) this.#refs.delete(ref);
+      if (run !== undefined && otherTrees.some((places) => existsSync(places.runDirectory(run)))) this.#refs.delete(ref);
     }
     return this.#refs.size === 0 ? null : to;
   }

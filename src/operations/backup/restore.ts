@@ -218,14 +218,14 @@ async function finishLocked(site: BackupSite): Promise<void> {
   const { top, home } = site;
   const staging = restoreStagingPath(home);
   // The marker file moves with the directory, so its location shows whether the rename has happened.
-  const at = [staging, home].find((directory) => existsSync(join(directory, RESTORE_MARKER)));
-  if (at === undefined) return; // another process has finished it
-  const hasGit = site.hasGit && !existsSync(join(at, PLAN));
-  const inFile = existsSync(join(at, PLAN)) ? readFileSync(join(at, PLAN), 'utf8') : null;
-  const noted = hasGit ? await readRefText(io, top, RESTORING_REF) : inFile;
-  const plan = noted === null ? null : (JSON.parse(noted) as Plan);
-  const isCommitted = plan?.top === top && plan.id === readFileSync(join(at, RESTORE_MARKER), 'utf8');
-  if (at === staging) {
+  const markedDirectory = [staging, home].find((directory) => existsSync(join(directory, RESTORE_MARKER)));
+  if (markedDirectory === undefined) return; // another process has finished it
+  const hasGit = site.hasGit && !existsSync(join(markedDirectory, PLAN));
+  const planFileText = existsSync(join(markedDirectory, PLAN)) ? readFileSync(join(markedDirectory, PLAN), 'utf8') : null;
+  const planText = hasGit ? await readRefText(io, top, RESTORING_REF) : planFileText;
+  const plan = planText === null ? null : (JSON.parse(planText) as Plan);
+  const isCommitted = plan?.top === top && plan.id === readFileSync(join(markedDirectory, RESTORE_MARKER), 'utf8');
+  if (markedDirectory === staging) {
     if (!isCommitted) return; // interrupted before the commit point
     if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
     const before = plan.before ?? previousStatePath(site); // a program may have created state after the plan was made
@@ -249,8 +249,8 @@ function readManifest({ says: manifest, parts }: Archive): BackupManifest {
     ({ path }) => path !== BUNDLE && path !== KEYS && [null, 'soft', 'secret'].includes(partKind(path)),
   );
   if (unexpected !== undefined) throw new ArchiveError(`it contains ${unexpected.path}, which is not allowed in a backup`);
-  const wrong = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
-  if (wrong !== undefined) throw new ArchiveError(`it would set ${wrong[0]}, which is not a valid Skein ref`);
+  const invalid = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
+  if (invalid !== undefined) throw new ArchiveError(`it would set ${invalid[0]}, which is not a valid Skein ref`);
   return read;
 }
 
@@ -276,26 +276,26 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
     const what = `the backup has the branches of runs, and ${home} is not the .skein of a git repository`;
     throw new Refused('missing', what, [], 'run skein restore in a clone of the repository, or after git init');
   }
-  const now = await ownRefs(io, top);
-  const others = Object.entries(refs).filter(([ref, to]) => now.has(ref) && now.get(ref) !== to);
-  if (others.length > 0 && !replace) {
-    const names = others.slice(0, 5).map(([ref]) => ref);
+  const currentRefs = await ownRefs(io, top);
+  const differingRefs = Object.entries(refs).filter(([ref, to]) => currentRefs.has(ref) && currentRefs.get(ref) !== to);
+  if (differingRefs.length > 0 && !replace) {
+    const names = differingRefs.slice(0, 5).map(([ref]) => ref);
     throw new Refused(
       'refused',
-      `${others.length} refs in this repository differ from the backup`,
+      `${differingRefs.length} refs in this repository differ from the backup`,
       names,
       'skein restore FILE --replace saves the current ones under refs/skein/before',
     );
   }
-  const branches = others.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
+  const branches = differingRefs.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
   const inUse = await findCheckedOutRef(io, top, branches);
   if (inUse !== null)
     throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
-  const kept = others.map(([ref]) => [
+  const savedRefs = differingRefs.map(([ref]) => [
     ref.replace(/^refs\/(?:heads\/)?skein\//, `refs/skein/before/${Date.now()}/`),
-    now.get(ref)!,
+    currentRefs.get(ref)!,
   ]);
-  return { ...refs, ...Object.fromEntries(kept) };
+  return { ...refs, ...Object.fromEntries(savedRefs) };
 }
 
 /** The path to move the existing state to, or null if it has no data, halt or key that would be lost. */
@@ -303,11 +303,14 @@ function previousStatePath({ top, home }: BackupSite): string | null {
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(places.home)) return null;
   // Whether this is a private key that the restored state does not have.
-  const isLost = ({ path, kind }: StateFile): boolean => {
+  const isUnrestoredKey = ({ path, kind }: StateFile): boolean => {
     const next = join(restoreStagingPath(home), path);
     return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
   };
-  if (!listStateFiles(places.home).some((part) => isUserData(part) || isLost(part)) && hasNoActiveHalts(new Halts(places)))
+  if (
+    !listStateFiles(places.home).some((part) => isUserData(part) || isUnrestoredKey(part)) &&
+    hasNoActiveHalts(new Halts(places))
+  )
     return null;
   return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
@@ -316,8 +319,8 @@ function previousStatePath({ top, home }: BackupSite): string | null {
 const isUserData = ({ path, kind }: StateFile): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
 
 function hasNoActiveHalts(halts: Halts): boolean {
-  const held = halts.listReadOnly();
-  return held.ok && held.value.length === 0;
+  const activeHalts = halts.listReadOnly();
+  return activeHalts.ok && activeHalts.value.length === 0;
 }
 
 /** Throws if anything is running in the state directory, or if it has data and `replace` is false. */
@@ -334,8 +337,8 @@ function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void 
       `skein restore FILE --home ${join(home, '.skein')}`,
     );
   const halts = new Halts(places);
-  const work = listStateFiles(places.home).filter(isUserData);
-  const stores = work.filter(({ kind }) => kind === 'store');
+  const dataFiles = listStateFiles(places.home).filter(isUserData);
+  const stores = dataFiles.filter(({ kind }) => kind === 'store');
   const busy = stores.find(({ path }) => isOpen(join(places.home, path)));
   if (busy !== undefined || halts.isBusy())
     throw new Refused(
@@ -344,11 +347,11 @@ function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void 
       [],
       'skein status shows it; restore after it has ended',
     );
-  const isEmpty = work.length === 0 && hasNoActiveHalts(halts);
+  const isEmpty = dataFiles.length === 0 && hasNoActiveHalts(halts);
   if (!isEmpty && !replace)
     throw new Refused(
       'refused',
-      `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${work.length})`,
+      `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${dataFiles.length})`,
       [],
       'skein restore FILE --replace moves the current state aside',
     );
@@ -365,9 +368,9 @@ function isOpen(store: string): boolean {
 /** Creates and locks the staging directory, which allows one restore at a time. Removes what a killed restore left behind. */
 function lockStaging(staging: string, { parts }: Archive): Lock {
   if (existsSync(staging)) {
-    const left = lockFile(join(staging, LOCK), 0);
-    if (left === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
-    left.close();
+    const staleLock = lockFile(join(staging, LOCK), 0);
+    if (staleLock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
+    staleLock.close();
     rmSync(staging, { recursive: true });
   }
   const needed = parts.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -381,10 +384,10 @@ function lockStaging(staging: string, { parts }: Archive): Lock {
 }
 
 class Restore {
-  readonly #home: string;
+  readonly #stagingDirectory: string;
   readonly #top: string;
   /** The state directory that the restore replaces. */
-  readonly #target: string;
+  readonly #targetDirectory: string;
   readonly #archive: Archive;
   readonly #manifest: BackupManifest;
   readonly #options: RestoreOptions;
@@ -397,8 +400,8 @@ class Restore {
     options: RestoreOptions,
   ) {
     this.#top = top;
-    this.#target = target;
-    this.#home = home;
+    this.#targetDirectory = target;
+    this.#stagingDirectory = home;
     this.#archive = archive;
     this.#manifest = manifest;
     this.#options = options;
@@ -410,26 +413,26 @@ class Restore {
     for (const [index, { path }] of parts.entries()) {
       this.#options.onStep(path, index, parts.length);
       // oxlint-disable-next-line no-await-in-loop -- one after the other
-      if (path !== KEYS) await this.#archive.extract(path, this.#home);
+      if (path !== KEYS) await this.#archive.extract(path, this.#stagingDirectory);
     }
     this.#options.onStep('ledgers', parts.length, parts.length);
     this.#verify();
     await this.#restoreGitObjects();
     await this.#restoreKeys();
-    const life = Math.floor(Date.now() / 1000);
-    for (const { path, kind } of listStateFiles(this.#home))
-      if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#home, path), life);
+    const restoredAtSeconds = Math.floor(Date.now() / 1000);
+    for (const { path, kind } of listStateFiles(this.#stagingDirectory))
+      if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
     this.#keepHalts();
     this.#keepErasures();
-    const id = `${sha256}/${life}/${process.pid}`;
-    await flushTree(this.#home);
-    writeFileSync(join(this.#home, RESTORE_MARKER), id, { flush: true });
+    const id = `${sha256}/${restoredAtSeconds}/${process.pid}`;
+    await flushTree(this.#stagingDirectory);
+    writeFileSync(join(this.#stagingDirectory, RESTORE_MARKER), id, { flush: true });
     return id;
   }
 
   /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. */
   #verify(): void {
-    const places = repositoryPlaces(this.#top, process.env, this.#home);
+    const places = repositoryPlaces(this.#top, process.env, this.#stagingDirectory);
     const { ledgers: before } = this.#manifest;
     const runs = before.flatMap(({ name }) => /^run\/(\d+)$/.exec(name)?.[1] ?? []);
     const verified = verifyAllLedgers(places, runs, null);
@@ -438,9 +441,9 @@ class Restore {
     const newer = ledgers.find(({ finding }) => finding?.endsWith(UPGRADE_HINT) === true);
     if (newer !== undefined)
       throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], UPGRADE_HINT);
-    const now = new Map(ledgers.map((one) => [one.name, one]));
+    const ledgersByName = new Map(ledgers.map((one) => [one.name, one]));
     for (const { name, sound, entries } of before) {
-      const one = now.get(name);
+      const one = ledgersByName.get(name);
       if (one?.entries !== entries || (sound && !one.sound))
         throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
     }
@@ -449,12 +452,12 @@ class Restore {
     if (unexpected !== undefined)
       throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
     // A ledger that was already missing at backup time is not an error.
-    const wrong = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
-    if (wrong !== undefined) throw new ArchiveError(wrong);
+    const invalid = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
+    if (invalid !== undefined) throw new ArchiveError(invalid);
   }
 
   async #restoreGitObjects(): Promise<void> {
-    const file = join(this.#home, BUNDLE);
+    const file = join(this.#stagingDirectory, BUNDLE);
     if (existsSync(file)) await unbundle(io, this.#top, file, Object.values(this.#manifest.refs));
     else if (Object.keys(this.#manifest.refs).length > 0) throw new ArchiveError('its branches are missing');
     rmSync(file, { force: true });
@@ -466,11 +469,12 @@ class Restore {
    */
   async #restoreKeys(): Promise<void> {
     const { passphrase } = this.#options;
-    const own = repositoryPlaces(this.#top, process.env, this.#target).operatorSeed;
+    const own = repositoryPlaces(this.#top, process.env, this.#targetDirectory).operatorSeed;
     if (passphrase === null) {
-      for (const { path } of listStateFiles(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
+      for (const { path } of listStateFiles(this.#stagingDirectory))
+        if (/^memory\/.*\.keys$/.test(path)) removeAuthorKey(join(this.#stagingDirectory, path));
       // Keep this machine's operator key, so that the operator can still halt and resume.
-      if (existsSync(own)) writeFileSync(join(this.#home, 'operator.seed'), readFileSync(own), { mode: 0o600 });
+      if (existsSync(own)) writeFileSync(join(this.#stagingDirectory, 'operator.seed'), readFileSync(own), { mode: 0o600 });
       return;
     }
     const { keys } = this.#manifest;
@@ -491,16 +495,16 @@ class Restore {
       );
     for (const [path, text] of Object.entries(JSON.parse(fromUtf8(opened)) as Record<string, string>)) {
       if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is not a key file`);
-      mkdirSync(dirname(join(this.#home, path)), { recursive: true, mode: 0o700 });
-      writeFileSync(join(this.#home, path), Buffer.from(text, 'base64'), { mode: 0o600 });
+      mkdirSync(dirname(join(this.#stagingDirectory, path)), { recursive: true, mode: 0o700 });
+      writeFileSync(join(this.#stagingDirectory, path), Buffer.from(text, 'base64'), { mode: 0o600 });
     }
   }
 
   /** Carries over the local erasure logs, so that a user who was erased since the backup is erased again. */
   #keepErasures(): void {
-    for (const { path } of existsSync(this.#target) ? listStateFiles(this.#target) : [])
-      if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#home, path))))
-        appendFileSync(join(this.#home, path), readFileSync(join(this.#target, path)), { mode: 0o600 });
+    for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : [])
+      if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#stagingDirectory, path))))
+        appendFileSync(join(this.#stagingDirectory, path), readFileSync(join(this.#targetDirectory, path)), { mode: 0o600 });
   }
 
   /**
@@ -509,13 +513,13 @@ class Restore {
    * local key and orders the same halts again. A record with several operators is kept, since their keys are still valid.
    */
   #keepHalts(): void {
-    const { haltRecord, operatorSeed } = repositoryPlaces(this.#top, process.env, this.#home);
+    const { haltRecord, operatorSeed } = repositoryPlaces(this.#top, process.env, this.#stagingDirectory);
     if (!existsSync(haltRecord)) return;
-    const own = openHome({ home: this.#home, operatorSeed });
+    const own = openHome({ home: this.#stagingDirectory, operatorSeed });
     const before = new HaltRegister({ path: haltRecord, readOnly: true });
     const log = before.read();
     const { signers } = log.authority;
-    const held = log.inForce(null).map(({ order, level }) => ({ ...order, level }));
+    const activeHalts = log.inForce(null).map(({ order, level }) => ({ ...order, level }));
     const isFollowing = log.followed !== null;
     before.close();
     // A signer with the role `HALTS_ONLY` cannot resume, so it does not count as an operator.
@@ -527,7 +531,8 @@ class Restore {
       const appended = register.append(draft, own.sign);
       if (!appended.ok) throw new HaltRecordError(`${scope} cannot be halted again: ${appended.refusal.detail}`);
     };
-    for (const { scope, level, reason, by } of held) halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
+    for (const { scope, level, reason, by } of activeHalts)
+      halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
     // The original obeyed another machine's halts. The new record does not, so halt everything until an operator decides.
     if (isFollowing) halt('global', 'HALTED', 'the original followed the halts of another machine: skein lease follow PLACE');
     register.close();
@@ -535,7 +540,7 @@ class Restore {
 }
 
 /** Removes the signing key that an encrypted memory keeps in its key file. */
-function dropAuthor(path: string): void {
+function removeAuthorKey(path: string): void {
   const { [AUTHOR]: _, ...keys } = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
   writeFileSync(path, JSON.stringify(keys));
 }

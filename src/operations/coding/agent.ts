@@ -69,17 +69,17 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     maxAttempts: CRASHES_MAX,
     ...(budget === undefined ? {} : { budget }),
   };
-  const defined = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
-  const ifPresent = (): Promise<Workplace | null> => workplace().catch(() => null);
+  const baseAgent = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
+  const tryWorkplace = (): Promise<Workplace | null> => workplace().catch(() => null);
   return {
     // `metered` makes budgets limit the steps that `reserve`, instead of pausing the whole agent.
-    ...metered(defined),
+    ...metered(baseAgent),
     contract,
-    nodeLabels: async () => ((await ifPresent()) === null ? {} : label),
+    nodeLabels: async () => ((await tryWorkplace()) === null ? {} : label),
     async tidyNode(node) {
-      const place = await ifPresent();
+      const place = await tryWorkplace();
       if (place !== null) await (await import('./lost-runs.ts')).removeLostRuns(place, contract, node);
     },
-    versions: async () => (await ifPresent())?.versions() ?? new Map(),
+    versions: async () => (await tryWorkplace())?.versions() ?? new Map(),
   };
 }

@@ -9,23 +9,23 @@ import { costSoFar, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 
 /**
- * Reports each lost run's cost to the fleet, and removes the run. `place` is the coding agent's repository on this machine. Other
+ * Reports each lost run's cost to the fleet, and removes the run. `workplace` is the coding agent's repository on this machine. Other
  * fleets may use the repository, so only this cluster's runs are checked. Throws if a run could not be removed.
  */
-export async function removeLostRuns(place: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
+export async function removeLostRuns(workplace: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
   const problems: string[] = [];
-  for (const { run, task, id, cluster } of place.ownedRuns()) {
+  for (const { run, task, id, cluster } of workplace.ownedRuns()) {
     if (cluster !== node.cluster || node.signal.aborted) continue;
     try {
       // A run is lost unless the task's stored state names it as the current run. This test is safe because a run starts only
       // after its id is committed, and ids are never reused.
       if (((await node.readState(task)) as TaskState | null)?.runId === id) continue;
-      if (await reportCost(place, run, id, contract, node))
-        await place.ifIdle(task, async () => {
-          if (readCaller(place.places, run)?.id === id) await place.drop(run); // the run number may have been reused meanwhile
+      if (await reportCost(workplace, run, id, contract, node))
+        await workplace.ifIdle(task, async () => {
+          if (readCaller(workplace.places, run)?.id === id) await workplace.drop(run); // the run number may have been reused meanwhile
         });
     } catch (error) {
-      problems.push(`run ${run} of ${place.runs.repository} is kept for now: ${errorMessage(error)}`);
+      problems.push(`run ${run} of ${workplace.runs.repository} is kept for now: ${errorMessage(error)}`);
     }
   }
   if (problems.length > 0) throw new Error(problems[0]! + (problems.length > 1 ? ` (and ${problems.length - 1} more)` : ''));
@@ -36,15 +36,15 @@ export async function removeLostRuns(place: Workplace, contract: Contract, node:
  * for a while after its node has lost the database. The run's "caller" file names its task, and has the amount already charged
  * (`counted`). Returns false if the run is still in progress or is gone.
  */
-async function reportCost(place: Workplace, run: string, id: string, contract: Contract, node: NodeUpkeep): Promise<boolean> {
-  const read = await place.runs.read(run);
-  const caller = readCaller(place.places, run);
+async function reportCost(workplace: Workplace, run: string, id: string, contract: Contract, node: NodeUpkeep): Promise<boolean> {
+  const read = await workplace.runs.read(run);
+  const caller = readCaller(workplace.places, run);
   if (caller?.id !== id || (read.ok && read.value.state === 'live')) return false;
   const { task, conversation, counted = 0 } = caller;
   const cost = read.ok ? costSoFar(read.value.view) : 0;
   if (cost > counted) {
     await node.send(contract, { task, lostRun: { conversation, id, cost, counted } }, `${id}/${cost}`);
-    if (readCaller(place.places, run)?.id === id) updateCaller(place.places, run, { counted: cost });
+    if (readCaller(workplace.places, run)?.id === id) updateCaller(workplace.places, run, { counted: cost });
   }
   return true;
 }

@@ -30,7 +30,7 @@ export class Remote {
   readonly #repository: string;
   readonly #options: CodingAgentOptions;
   readonly #name: string;
-  #isKnown = false;
+  #isRemoteFound = false;
 
   constructor(repository: string, options: CodingAgentOptions) {
     [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
@@ -39,10 +39,10 @@ export class Remote {
   /** Fetches the base branch and returns its newest commit. */
   async base(signal: AbortSignal): Promise<Tip> {
     const { base, remote } = this.#options;
-    const isLocal = remote === undefined && !this.#isKnown && !(await this.#exists());
+    const isLocal = remote === undefined && !this.#isRemoteFound && !(await this.#exists());
     const ref = base === undefined ? 'HEAD' : `refs/heads/${base}`;
     if (!isLocal) await this.#check(base);
-    const tip = await this.#tip(isLocal ? '.' : this.#name, ref, signal);
+    const tip = await this.#fetchTip(isLocal ? '.' : this.#name, ref, signal);
     if (tip !== null) return tip;
     const where = isLocal ? this.#repository : `the remote ${this.#name} of ${this.#repository}`;
     throw new NonRetryableError(
@@ -53,16 +53,16 @@ export class Remote {
   /** Fetches a branch of the remote and returns its newest commit, or null if there is no such branch. */
   async pushed(branch: string, signal: AbortSignal): Promise<string | null> {
     await this.#check(branch);
-    return (await this.#tip(this.#name, `refs/heads/${branch}`, signal))?.commit ?? null;
+    return (await this.#fetchTip(this.#name, `refs/heads/${branch}`, signal))?.commit ?? null;
   }
 
   async push(commit: string, branch: string, signal: AbortSignal): Promise<void> {
-    await this.#network([...PUSH, this.#name, `${commit}:refs/heads/${branch}`], signal);
+    await this.#runRemoteCommand([...PUSH, this.#name, `${commit}:refs/heads/${branch}`], signal);
   }
 
   /** Deletes a branch of the remote, but only if it is still at `commit`. */
   async delete(branch: string, commit: string, signal: AbortSignal): Promise<void> {
-    await this.#network(
+    await this.#runRemoteCommand(
       [...PUSH, `--force-with-lease=refs/heads/${branch}:${commit}`, this.#name, `:refs/heads/${branch}`],
       signal,
     );
@@ -88,17 +88,17 @@ export class Remote {
    * the remote was found before and the name is obviously valid.
    */
   async #check(branch: string | undefined): Promise<void> {
-    if (this.#isKnown && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
+    if (this.#isRemoteFound && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
     if (!(await this.#exists()))
       throw new NonRetryableError(`${this.#repository} has no remote ${this.#name}: add it with git remote add`);
-    this.#isKnown = true;
+    this.#isRemoteFound = true;
     if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok))
       throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
   }
 
   /** Looks up `ref` on the remote, and fetches its commit unless that is already here. Returns null if there is no such ref. */
-  async #tip(remote: string, ref: string, signal: AbortSignal): Promise<Tip | null> {
-    const lines = (await this.#network(['ls-remote', '--symref', remote, ref], signal)).split('\n');
+  async #fetchTip(remote: string, ref: string, signal: AbortSignal): Promise<Tip | null> {
+    const lines = (await this.#runRemoteCommand(['ls-remote', '--symref', remote, ref], signal)).split('\n');
     const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
     const commit = values.at(-1);
     if (commit === undefined) return null;
@@ -106,14 +106,14 @@ export class Remote {
     const isComplete = async (): Promise<boolean> =>
       (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
     if (!(await isComplete())) {
-      await this.#network([...FETCH, remote, ref], signal);
+      await this.#runRemoteCommand([...FETCH, remote, ref], signal);
       if (!(await isComplete())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
     }
     return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
   }
 
   /** Runs a git command that contacts the remote, and returns its output. Credentials in URLs are removed from an error. */
-  async #network(args: readonly string[], signal: AbortSignal): Promise<string> {
+  async #runRemoteCommand(args: readonly string[], signal: AbortSignal): Promise<string> {
     const { ok, out, errors } = await this.#git(args, await this.#options.gitEnvironment?.(), signal);
     if (ok) return out;
     const output = `${out}\n${errors}`.replaceAll(/\/\/[^/\s]*@/g, '//').trim();
@@ -121,9 +121,9 @@ export class Remote {
     throw FORBIDDEN.test(out) ? new NonRetryableError(message) : new Error(message);
   }
 
-  async #git(args: readonly string[], more: Readonly<Record<string, string>> = {}, signal?: AbortSignal): Promise<GitResult> {
+  async #git(args: readonly string[], extraEnv: Readonly<Record<string, string>> = {}, signal?: AbortSignal): Promise<GitResult> {
     signal?.throwIfAborted();
-    const env = { ...(process.env as Record<string, string>), GIT_TERMINAL_PROMPT: '0', ...more };
+    const env = { ...(process.env as Record<string, string>), GIT_TERMINAL_PROMPT: '0', ...extraEnv };
     const limits = { timeoutMs: TIMEOUT_MS, keepBytes: 65_536, outputBytesMax: OUTPUT_BYTES_MAX, ...(signal && { signal }) };
     const { exitCode, ended, stdout, stderr } = await direct(['git', ...args], { cwd: this.#repository, env, ...limits });
     return { ok: exitCode === 0, out: stdout.toString(), errors: stderr.toString().trim() || ended };

@@ -23,25 +23,25 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
   const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
   const attempt = attempts.findLast(({ change }) => change !== null);
   if (attempt === undefined) return undefined;
-  const about = {
+  const summary = {
     commit: attempt.change!,
     attempt: attempt.fence,
     reasons: held?.needsReview ?? [],
     filesTotal: attempt.filesTotal,
   };
-  const listed = await changedFiles(repository, about.commit);
+  const listed = await changedFiles(repository, summary.commit);
   let charsLeft = CHARS_MAX - JSON.stringify(listed).length;
-  if (!listed.ok || charsLeft < 0) return { ...about, files: null };
-  const patches = (await allPatches(repository, about.commit, listed.value)) ?? [];
+  if (!listed.ok || charsLeft < 0) return { ...summary, files: null };
+  const patches = (await allPatches(repository, summary.commit, listed.value)) ?? [];
   // Keep the smallest patches first, so that a lock file does not displace the code.
-  const kept = new Map(
+  const keptPatches = new Map(
     [...patches.entries()]
       .toSorted(([, a], [, b]) => a.length - b.length)
       .filter(([, patch]) => (charsLeft -= patch.length) >= 0),
   );
   const omitted = `a fleet stores at most ${CHARS_MAX.toLocaleString('en')} characters of a change`;
   return {
-    ...about,
-    files: listed.value.map((file, i) => ({ ...file, diff: kept.has(i) ? { patch: kept.get(i)! } : { omitted } })),
+    ...summary,
+    files: listed.value.map((file, i) => ({ ...file, diff: keptPatches.has(i) ? { patch: keptPatches.get(i)! } : { omitted } })),
   };
 }

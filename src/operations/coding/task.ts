@@ -56,7 +56,7 @@ type Note = Readonly<Record<string, Json>>;
 type Session = (limits: { readonly costMax: number; readonly costDayMax: number | null }) => Promise<LiveRun | null>;
 
 export class CodingTask {
-  readonly #open: () => Promise<Workplace>;
+  readonly #openWorkplace: () => Promise<Workplace>;
   readonly #request: CodingRequest;
   readonly #ctx: AgentContext<null, never>;
   readonly #meter: Meter;
@@ -69,7 +69,7 @@ export class CodingTask {
   #signal!: AbortSignal;
 
   constructor(open: () => Promise<Workplace>, request: CodingRequest, ctx: AgentContext<null, never>) {
-    [this.#open, this.#request, this.#ctx, this.#meter] = [open, request, ctx, meters.get(ctx)!];
+    [this.#openWorkplace, this.#request, this.#ctx, this.#meter] = [open, request, ctx, meters.get(ctx)!];
     this.#state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
     const cluster = fleetMemories.get(ctx)?.cluster;
     this.#cluster = cluster === undefined ? null : { cluster };
@@ -84,11 +84,11 @@ export class CodingTask {
       const chars = this.#request.reply?.text.length ?? 0;
       if (chars > work.REPLY_CHARS_MAX)
         throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
-      let found = await this.#find();
-      if (found !== null && (await this.#approve(found))) found = await this.#find();
+      let currentRun = await this.#findCurrentRun();
+      if (currentRun !== null && (await this.#approve(currentRun))) currentRun = await this.#findCurrentRun();
       const pushed = await this.#remoteTip();
-      if ((await this.#nextSession(found, pushed)) === null)
-        return found === null ? this.#state.verdict! : this.#conclude(found, pushed);
+      if ((await this.#nextSession(currentRun, pushed)) === null)
+        return currentRun === null ? this.#state.verdict! : this.#pushAndStoreVerdict(currentRun, pushed);
       return { usd: Math.max(0, (await this.#workplace.request()).costMax - totalCost(this.#state)) / 1e6 };
     });
   }
@@ -100,26 +100,26 @@ export class CodingTask {
   work(): Promise<number | null> {
     return this.#step(async () => {
       const [reserved, before] = [await this.#meter.reservation(), totalCost(this.#state)];
-      const found = await this.#find();
-      const session = await this.#nextSession(found, await this.#remoteTip());
+      const currentRun = await this.#findCurrentRun();
+      const session = await this.#nextSession(currentRun, await this.#remoteTip());
       if (session === null) return null;
       const { costMax, costDayMax = null } = await this.#workplace.request();
       const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
-      const state = found === null ? withNewRun(this.#state, '') : this.#state;
+      const state = currentRun === null ? withNewRun(this.#state, '') : this.#state;
       const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
       this.#signal.throwIfAborted();
       const live = await session({ costMax: Math.max(0, taskMax - costOfOtherRuns), costDayMax });
       if (live === null) return null;
-      const view = await this.#follow(live);
+      const view = await this.#followSession(live);
       const { reason, detail } = view.run;
       // A new run that exists only for a merge was stopped on purpose by `#start`.
-      if (found === null && this.#state.mergesInto !== undefined) return null;
+      if (currentRun === null && this.#state.mergesInto !== undefined) return null;
       if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
       // Waiting for the next window helps only if this session got something done, or if the next window can grant more.
       // `isWhole` means that the budget was entirely unused, so it cannot.
       const mayProgress = totalCost(this.#state) > before || (reason === 'budget' && reserved?.isWhole === false);
-      const isShort = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
-      if (!isShort || reserved?.renewsAt == null) return null;
+      const isOutOfBudget = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
+      if (!isOutOfBudget || reserved?.renewsAt == null) return null;
       await this.#save({ ...this.#state, awaitsBudget: true });
       return reserved.renewsAt;
     });
@@ -176,12 +176,12 @@ export class CodingTask {
     const { signal, runtime } = this.#ctx;
     if (!this.#meter.isReal)
       throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
-    const place = await this.#open();
-    return place.runExclusive(this.#request.task, runtime, (closed) => {
-      [this.#workplace, this.#signal] = [place, AbortSignal.any([signal, closed])];
+    const workplace = await this.#openWorkplace();
+    return workplace.runExclusive(this.#request.task, runtime, (closed) => {
+      [this.#workplace, this.#signal] = [workplace, AbortSignal.any([signal, closed])];
       this.#signal.throwIfAborted();
       const memory = fleetMemory(this.#ctx, this.#signal);
-      this.#runs = memory === null ? place.runs : usingMemory(place.runs, memory);
+      this.#runs = memory === null ? workplace.runs : usingMemory(workplace.runs, memory);
       return body().catch((error: unknown) => {
         // These errors come from an invalid `request` option, so a retry would not help.
         const isFinal = error instanceof InvalidOptionError || (error instanceof TypeError && error.cause === undefined);
@@ -194,15 +194,15 @@ export class CodingTask {
    * Returns the task's current run, or null if it is not on this machine. Removes runs that another node has replaced or that
    * never started.
    */
-  async #find(): Promise<CurrentRun | null> {
-    let found: CurrentRun | null = null;
+  async #findCurrentRun(): Promise<CurrentRun | null> {
+    let currentRun: CurrentRun | null = null;
     for (const { run, id } of this.#workplace.runsForConversation(this.#state.conversation)) {
       const version = this.#workplace.runVersion(run);
       const view = id === this.#state.runId ? await this.#readAndCount(run, id) : null;
       if (view === null) await this.#drop(run, id);
-      else found = { run, view, version };
+      else currentRun = { run, view, version };
     }
-    return found;
+    return currentRun;
   }
 
   /**
@@ -217,7 +217,7 @@ export class CodingTask {
       return null;
     const { view, state } = orFail(read);
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
-    if (id === this.#state.runId) await this.#record(view, costSoFar(view));
+    if (id === this.#state.runId) await this.#recordProgress(view, costSoFar(view));
     else await this.#save(withCost(this.#state, id, costSoFar(view), view));
     // Store the memories that a crash, `skein approve` or `skein reject` left pending. Any that fail stay pending for the next
     // call.
@@ -243,13 +243,13 @@ export class CodingTask {
    * Returns the next session that the call needs, or null if there is none. Without a run on this machine, that is a new run.
    * Otherwise the order is: continue an interrupted run, merge what others pushed, merge the base branch, and send the reply.
    */
-  async #nextSession(found: CurrentRun | null, pushed: string | null): Promise<Session | null> {
-    if (found === null) return this.#restart(pushed);
+  async #nextSession(currentRun: CurrentRun | null, pushed: string | null): Promise<Session | null> {
+    if (currentRun === null) return this.#restart(pushed);
     const { reply, update } = this.#request;
     const { awaitsBudget, merges, mergesInto } = this.#state;
     const { id } = this.#ctx.message;
-    const isUnsent = this.#hasUnsentReply();
-    const { run, view } = found;
+    const hasUnsentReply = this.#hasUnsentReply();
+    const { run, view } = currentRun;
     const send: Session = async (limits) => {
       const options = { ...limits, id, by: reply!.by, edits: false };
       const replied = await this.#runs.reply(run, view.tasks[0]!.spec.id, reply!.text, options);
@@ -260,7 +260,7 @@ export class CodingTask {
     const isStopped = isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view));
     // The run exists only for a merge, which was not requested yet. Its task is already done, so do not resume it.
     const isDone = mergesInto !== undefined && view.tasks[0]!.attempts.length === 0 && view.tasks[0]!.merge === undefined;
-    if (isStopped && !isDone) return isUnsent ? send : resume;
+    if (isStopped && !isDone) return hasUnsentReply ? send : resume;
     const merge = async (name: string, commit: string): Promise<Session | null> =>
       merges.includes(name) || (await this.#workplace.remote.contains(view.run.tip, commit))
         ? null
@@ -269,7 +269,7 @@ export class CodingTask {
     return (
       (pushed === null ? null : await merge(`pushed-${pushed}`, pushed)) ??
       (isUpdating ? await merge(`update-${id}`, (await this.#workplace.remote.base(this.#signal)).commit) : null) ??
-      (isUnsent ? send : isStopped ? resume : null)
+      (hasUnsentReply ? send : isStopped ? resume : null)
     );
   }
 
@@ -288,9 +288,10 @@ export class CodingTask {
     const { remote } = this.#workplace;
     const commit = verdict?.commit ?? null;
     // The work that landed earlier is not on the remote branch, so it has to be done again.
-    const isLost = branch !== undefined && commit !== null && (pushed === null || !(await remote.contains(pushed, commit)));
+    const isWorkMissing =
+      branch !== undefined && commit !== null && (pushed === null || !(await remote.contains(pushed, commit)));
     const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
-    const needsRun = this.#hasUnsentReply() || isLost || isApproved;
+    const needsRun = this.#hasUnsentReply() || isWorkMissing || isApproved;
     if (verdict !== null && !needsRun) {
       const isBehind = async (): Promise<boolean> => !(await remote.contains(commit!, (await remote.base(this.#signal)).commit));
       const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isBehind()));
@@ -350,7 +351,7 @@ export class CodingTask {
     // If the process crashes before this is stored, the merge is requested again, and the run recognizes the duplicate by its id.
     const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
     if (resumed === null) await this.#save(state);
-    else this.#state = state; // saved by `#follow`, which must attach to the session without delay
+    else this.#state = state; // saved by `#followSession`, which must attach to the session without delay
     return resumed;
   }
 
@@ -367,13 +368,13 @@ export class CodingTask {
     await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null, change: undefined });
     noteCall(this.#workplace.places, run, message);
     const kill = (): unknown => callHost(this.#workplace.places.hostFile(run), { verb: 'kill' }, KILL_MS);
-    orRetry(await this.#stoppable(kill, this.#runs.review(run, { task: task.spec.id, decision: 'approve', ...approve })));
+    orRetry(await this.#stopOnAbort(kill, this.#runs.review(run, { task: task.spec.id, decision: 'approve', ...approve })));
     return true;
   }
 
   /** Waits for the end of a session, and commits its costs and attempts as they occur. */
-  async #follow(live: LiveRun): Promise<RunView> {
-    const ended = this.#stoppable(() => live.kill(), live.ended);
+  async #followSession(live: LiveRun): Promise<RunView> {
+    const ended = this.#stopOnAbort(() => live.kill(), live.ended);
     let recording = Promise.resolve();
     const record = (task: () => Promise<void>): void => void (recording = recording.then(task).catch(() => live.kill()));
     record(async () => {
@@ -386,12 +387,12 @@ export class CodingTask {
     const notifier = target === '' ? null : new Notifier(this.#runs.repository, live.run, target);
     const unsubscribe = live.onChange((view) => {
       notifier?.update(view);
-      record(() => this.#record(view, view.run.spent));
+      record(() => this.#recordProgress(view, view.run.spent));
     });
     await ended.catch(() => {}).finally(unsubscribe);
     await recording;
     const view = await ended;
-    await this.#record(view, view.run.spent);
+    await this.#recordProgress(view, view.run.spent);
     notifier?.update(view);
     const failures = (await notifier?.close()) ?? [];
     // Record only the ids of memories, because a ledger cannot be erased.
@@ -406,7 +407,7 @@ export class CodingTask {
   }
 
   /** Waits for `working`, and calls `stop` if the step is aborted meanwhile. */
-  async #stoppable<T>(stop: () => unknown, working: Promise<T>): Promise<T> {
+  async #stopOnAbort<T>(stop: () => unknown, working: Promise<T>): Promise<T> {
     const signal = this.#signal;
     if (signal.aborted) stop();
     signal.addEventListener('abort', stop);
@@ -414,7 +415,7 @@ export class CodingTask {
   }
 
   /** Pushes the landed work if the call names a branch, then stores and returns the verdict. */
-  async #conclude({ run, view, version }: CurrentRun, pushed: string | null): Promise<CodingVerdict> {
+  async #pushAndStoreVerdict({ run, view, version }: CurrentRun, pushed: string | null): Promise<CodingVerdict> {
     const { branch } = this.#request;
     const { remote, places } = this.#workplace;
     const { tip, landed } = view.run;
@@ -481,7 +482,7 @@ export class CodingTask {
   }
 
   /** Stores the current run's cost and conversation, and writes a ledger note for each attempt that has none yet. */
-  async #record(view: RunView, cost: number): Promise<void> {
+  async #recordProgress(view: RunView, cost: number): Promise<void> {
     const { runId, noted } = this.#state;
     const fresh = [...attemptNotes(view)].filter(([key]) => !noted.includes(key));
     const state = {

@@ -42,14 +42,15 @@ export async function openLetters(directory: Directory, { host, isWord }: Letter
  */
 async function openMain(
   directory: Directory,
-  word: string | null,
+  typedName: string | null,
   listed: ReturnType<typeof listHosts>,
 ): Promise<LetterStore | null> {
   const [{ home }, runs] = [directory, await directory.runs()];
-  const chosen = word?.startsWith('host/') === true ? ({ ok: true, value: word } as const) : await chosenRun(runs, word);
+  const chosen =
+    typedName?.startsWith('host/') === true ? ({ ok: true, value: typedName } as const) : await chosenRun(runs, typedName);
   const isHost = !chosen.ok && listed.hosts.length + listed.unreadable.length > 0;
-  if (isHost && word === null) return null;
-  const name = isHost ? requireHost(listed.hosts, word!, home).label : unwrap(chosen);
+  if (isHost && typedName === null) return null;
+  const name = isHost ? requireHost(listed.hosts, typedName!, home).label : unwrap(chosen);
   const letters = unwrap(await runs.deadLetters(name));
   const places = repositoryPlaces(dirname(home), process.env, home);
   return letterStore(home, name, hostStore(places, name) ?? places.store(name), letters);

@@ -59,9 +59,9 @@ function withEnclosingRuns(report: HaltReport, { home, location }: Directory): H
   if (!location.hasRuns || report.scope !== 'global') return report;
   let top = location.cwd;
   while (!existsSync(join(top, '.git')) && dirname(top) !== top) top = dirname(top);
-  const other = join(top, '.skein');
-  if (!existsSync(other) || realpathSync(other) === realpathSync(home)) return report;
-  return isHomeBusy(other) ? { ...report, unreached: [...(report.unreached ?? []), other] } : report;
+  const repositoryHome = join(top, '.skein');
+  if (!existsSync(repositoryHome) || realpathSync(repositoryHome) === realpathSync(home)) return report;
+  return isHomeBusy(repositoryHome) ? { ...report, unreached: [...(report.unreached ?? []), repositoryHome] } : report;
 }
 
 /** Reports the running processes that a halt of `scope` would reach, the scopes to suggest, and what a resume would require. */
@@ -70,7 +70,7 @@ async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   const running = halts
     .running()
     .map(({ who, scopes, activityScopes = [] }) => ({ who, scopes: [...scopes, ...activityScopes] }));
-  const offered = running.flatMap(({ scopes }) => scopes).filter((one) => SUGGESTED_SCOPE.test(one));
+  const suggestedScopes = running.flatMap(({ scopes }) => scopes).filter((one) => SUGGESTED_SCOPE.test(one));
   const names = running
     .filter((one) => scope === 'global' || one.scopes.includes(scope))
     .map(({ who, scopes }) => (scopes.includes(who.replace(' ', '/')) ? who.replace(' ', '/') : participantName(who)));
@@ -78,7 +78,7 @@ async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   return {
     cluster: false,
     participants: names.toSorted().map((name) => ({ name, live: true })),
-    scopes: [...new Set(offered)].toSorted(),
+    scopes: [...new Set(suggestedScopes)].toSorted(),
     ...(report === null
       ? { resumeNeeds: 1, roles: ['operator'], serverCanResume: true }
       : resumeTerms({ signers: report.operators, resumeNeeds: report.resumeNeeds }, report.publicKey)),

@@ -61,10 +61,10 @@ export async function explain(runs: Fleet, subject: string, named: string | null
 }
 
 /** Resolves what the user typed to a run number or a ledger name. A plain name that is not a run is taken as a fleet's name. */
-async function resolveLedgerName(runs: Fleet, word: string | null): Promise<string> {
-  const name = word === null ? null : storedName(word);
+async function resolveLedgerName(runs: Fleet, typedName: string | null): Promise<string> {
+  const name = typedName === null ? null : storedName(typedName);
   if (name !== null && NOT_A_RUN.test(name)) return name;
-  const run = await chosenRun(runs, word);
+  const run = await chosenRun(runs, typedName);
   return run.ok || name === null || !/^[a-z][^/]*$/i.test(name) ? unwrap(run) : FLOW_HOST + name;
 }
 

@@ -77,13 +77,13 @@ export async function pruneCluster(
   const heads = await findPartitions(cluster, host, cluster);
   if (!heads.ok) return heads;
   const pruned: PrunedHost[] = [];
-  for (const [database, own] of Map.groupBy(heads.value, (head) => head.database))
-    pruned.push(...(await pruneDatabase(cluster, database, own, { before, dryRun })));
+  for (const [database, databaseHeads] of Map.groupBy(heads.value, (head) => head.database))
+    pruned.push(...(await pruneDatabase(cluster, database, databaseHeads, { before, dryRun })));
   for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
     for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
-  const missed = dryRun || pruned.length === 0 ? [] : await expireDecisions(cluster, before);
+  const unreachedNodes = dryRun || pruned.length === 0 ? [] : await expireDecisions(cluster, before);
   const error = 'it was not reached, so old messages stay in its policy log: prune again while it runs';
-  for (const node of missed) pruned.push({ name: `node/${node}`, live: false, ...NOTHING_PRUNED, error });
+  for (const node of unreachedNodes) pruned.push({ name: `node/${node}`, live: false, ...NOTHING_PRUNED, error });
   return { ok: true, value: pruned };
 }
 
@@ -110,9 +110,9 @@ async function pruneDatabase(
   const pruned: PrunedHost[] = [];
   const records = new Map<number, PruneRecord>();
   for (const head of heads) {
-    const isFree = async (): Promise<boolean> =>
+    const isUnowned = async (): Promise<boolean> =>
       (await cluster.owners()).every((one) => one.host !== head.name || one.node === null);
-    const report = { name: ledgerName(head), live: !(await isFree()), ...NOTHING_PRUNED };
+    const report = { name: ledgerName(head), live: !(await isUnowned()), ...NOTHING_PRUNED };
     try {
       if (!dryRun) await applyPrunings(database, head);
       const { record, bytes, ...counts } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before));
@@ -120,7 +120,7 @@ async function pruneDatabase(
       if (!dryRun && counts.entries + counts.commits > 0)
         await (report.live
           ? pruneThroughOwner(database, head, record, (request) => cluster.ask({ host: head.name }, request))
-          : pruneWithoutOwner(database, head, record, isFree));
+          : pruneWithoutOwner(database, head, record, isUnowned));
       pruned.push({ ...report, ...counts, freedBytes: bytes });
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;

@@ -28,8 +28,8 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (kind === 'decision' && typeof body.reply === 'string' && typeof body.task === 'string')
     return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
   const isAttempt = typeof body.fence === 'number';
-  const known = isAttempt ? formatAttempt(kind, body) : null;
-  if (known !== null) return `attempt ${String(body.fence)} ${known}`;
+  const attemptText = isAttempt ? formatAttempt(kind, body) : null;
+  if (attemptText !== null) return `attempt ${String(body.fence)} ${attemptText}`;
   // Leave out nested objects. They are configuration, which `skein status` shows.
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
 }

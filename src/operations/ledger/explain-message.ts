@@ -60,15 +60,15 @@ export async function explainAcross(
       problems,
       'skein verify --all',
     );
-  const describe = ({ before }: { readonly before: number }): string =>
+  const describePruning = ({ before }: { readonly before: number }): string =>
     `history before ${new Date(before).toISOString()} was pruned`;
   if (shown.length === 0) {
     const what = `no ${hostDescription} has a record of message ${subject}`;
-    const details = prunings.map((one) => `${one.name}: ${describe(one)}`);
+    const details = prunings.map((one) => `${one.name}: ${describePruning(one)}`);
     return refuse('missing', details.length === 0 ? what : `${what}; it may have been pruned`, details, 'skein verify --all');
   }
   const lines = shown.map(({ line }) => line);
-  const note = (beside: ExplanationLine, kind: string, who: string, what: string): ExplanationLine => ({
+  const noteLine = (beside: ExplanationLine, kind: string, who: string, what: string): ExplanationLine => ({
     ...beside,
     entry: null,
     kind,
@@ -82,9 +82,9 @@ export async function explainAcross(
   const first = lines[0]!;
   for (const one of prunings)
     if (first.at < one.before || (!hasStart && shown.some(({ host }) => host === one.name)))
-      lines.unshift(note(first, 'pruned', one.name, `${describe(one)}, so steps may be missing`));
+      lines.unshift(noteLine(first, 'pruned', one.name, `${describePruning(one)}, so steps may be missing`));
   if (!trace.isComplete)
-    lines.push(note(lines.at(-1)!, 'incomplete', 'explain', 'the trace goes on; explain a later message to follow it'));
+    lines.push(noteLine(lines.at(-1)!, 'incomplete', 'explain', 'the trace goes on; explain a later message to follow it'));
   return { ok: true, value: { subject, lines, left: all.length - shown.length } };
 }
 
@@ -101,24 +101,24 @@ function excerpt(all: readonly TraceLine[], subject: string): readonly TraceLine
  */
 function orderCausally(trace: Trace): readonly TraceLine[] {
   const { effects, causes } = trace;
-  const placed: TraceLine[] = [];
+  const traceLines: TraceLine[] = [];
   const arrivals = new Map<string, { at: number; readonly cause: string | null }>();
   for (const { id, cause, line } of trace.messages) {
     if (!effects.has(id) && !causes.has(id)) continue;
-    placed.push({ line, of: id, host: null });
+    traceLines.push({ line, of: id, host: null });
     if (line.at < (arrivals.get(id)?.at ?? Infinity)) arrivals.set(id, { at: line.at, cause });
   }
   for (const entry of trace.entries) {
     const of = [entry.cause, entry.message].find((id) => id !== null && effects.has(id));
     if (of == null) continue;
-    placed.push({ line: withOutcome(entry, trace), of, host: entry.host });
+    traceLines.push({ line: withOutcome(entry, trace), of, host: entry.host });
     // The journal dates a message from when its actor handled it. Ledger entries of failed attempts can be earlier, so use the
     // earliest time.
     const known = arrivals.get(of);
     if (known !== undefined) known.at = Math.min(known.at, entry.line.at);
   }
-  for (const { message, line } of trace.steps) if (effects.has(message)) placed.push({ line, of: message, host: null });
-  const keyed = placed.map((one) => {
+  for (const { message, line } of trace.steps) if (effects.has(message)) traceLines.push({ line, of: message, host: null });
+  const keyed = traceLines.map((one) => {
     const chain = new Set<string>();
     for (let id: string | null | undefined = one.of; id != null && !chain.has(id); id = arrivals.get(id)?.cause) chain.add(id);
     return { one, depth: chain.size, at: [...chain].reduce((at, id) => Math.max(at, arrivals.get(id)?.at ?? 0), one.line.at) };

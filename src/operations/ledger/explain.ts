@@ -32,21 +32,21 @@ const TASKS_MAX = 20; // the most task names listed after a mistyped one
 export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
   const [finding] = verifyLedger(places.store(run)).findings;
   if (finding !== undefined) return refuseLedgerMismatch(run, 'explained', [finding.detail]);
-  const read = readRunLogs(places.store(run));
-  const gaps = journalGaps(read);
+  const logs = readRunLogs(places.store(run));
+  const gaps = journalGaps(logs);
   if (gaps.length > 0) return refuseIncompleteJournal(run, 'explained', gaps);
   const relatedIds = new Set<string>([subject]); // the subject, and the ids generated while its inputs were handled
-  const observed: ExplanationLine[] = [];
+  const inputLines: ExplanationLine[] = [];
   const activityResults = new Map<string, ExplanationLine>(); // activity results by commit and key, to merge with their ledger entries
-  for (const input of journalInputs(read.lives)) {
-    if (!concerns(input, subject)) continue;
+  for (const input of journalInputs(logs.lives)) {
+    if (!isInputAbout(input, subject)) continue;
     for (const id of input.ids) relatedIds.add(id);
     const { at, incarnation, commit } = input;
     const line = { entry: null, at, incarnation, commit, ...inputLine(input) };
     if (input.input.kind === 'activity') activityResults.set(outcomeId(incarnation, commit, input.input.key), line);
-    else observed.push(line);
+    else inputLines.push(line);
   }
-  const written = read.entries
+  const ledgerLines = logs.entries
     .flatMap((entry) => entryLines(entry, subject, relatedIds))
     .map((line) => {
       if (line.kind !== 'activity.outcome') return line;
@@ -55,10 +55,10 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
       activityResults.delete(step);
       return { ...line, what: `${line.key} ended: ${what}` };
     });
-  const lines = [...observed, ...activityResults.values(), ...written]
+  const lines = [...inputLines, ...activityResults.values(), ...ledgerLines]
     .map(({ entry, at, incarnation, commit, kind, who, what }) => ({ entry, at, incarnation, commit, kind, who, what }))
     .toSorted(byTime);
-  const fork = forkOriginLine(read.entries, subject);
+  const fork = forkOriginLine(logs.entries, subject);
   if (fork !== null) lines.unshift(fork);
   const tasks = readTasks(places.store(run));
   const task = tasks.find(({ spec }) => spec.id === subject);
@@ -114,7 +114,7 @@ function byTime(a: ExplanationLine, b: ExplanationLine): number {
   );
 }
 
-function concerns({ input }: JournalInput, subject: string): boolean {
+function isInputAbout({ input }: JournalInput, subject: string): boolean {
   switch (input.kind) {
     case 'message':
       return input.envelope.id === subject || namesTask(input.envelope.data, subject);
@@ -152,14 +152,14 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
   if (header === null) return [];
   const body = parseEntryBody(entry);
   const { task, key, tasks } = body;
-  const own =
+  const isAboutSubject =
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
     (typeof key === 'string' && isKeyForTask(key, subject)) ||
     // An entry with a related id counts unless it names another task, such as one that landed in the same batch.
     (relatedIds.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;
-  if (!own) return [];
+  if (!isAboutSubject) return [];
   const { index, time: at, incarnation, commit } = header;
   const [who, what] = [entryAuthor(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
   return [{ entry: index, at, incarnation, commit, kind: header.kind, key: String(key), who, what }];

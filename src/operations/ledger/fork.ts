@@ -58,19 +58,19 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     return refuseIncompleteJournal(run, 'forked', gaps);
   const state = recordsAfter(incarnationLog, commit);
   // Compare both the session's initial records and the rebuilt records with what the ledger says up to those points.
-  const opening = headers.findIndex((one) => one.incarnation === incarnation);
+  const sessionStart = headers.findIndex((one) => one.incarnation === incarnation);
   const end = headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
   const details = [
-    ...ledgerDiscrepancies(viewFromRecords(incarnationLog.records), entries.slice(0, opening)),
+    ...ledgerDiscrepancies(viewFromRecords(incarnationLog.records), entries.slice(0, sessionStart)),
     ...ledgerDiscrepancies(viewFromRecords(state), entries.slice(0, end)),
   ];
   if (details.length > 0) return refuseLedgerMismatch(run, 'forked', [...new Set(details)]);
   if (hasRecordsHash(entries.slice(0, end))) return { ok: true, value: state };
-  const before = [
+  const sessionsUpToEntry = [
     ...lives.slice(0, lives.indexOf(incarnationLog)),
     { ...incarnationLog, commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit) },
   ];
-  const mismatch = findReplayMismatch(repository, run, before, entries);
+  const mismatch = findReplayMismatch(repository, run, sessionsUpToEntry, entries);
   // An earlier version decided by other rules, so replay proves nothing. Rebuild the records from what the ledger confirms
   // instead.
   if (mismatch === EARLIER_VERSION) {
@@ -121,11 +121,13 @@ function findReplayMismatch(
     const { entry, what } = replayResult.divergence;
     return `at entry ${entry}, ${what} does not follow from the recorded inputs: it was changed, or written by another version of Skein`;
   }
-  const opening = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === incarnationLog.incarnation);
+  const sessionStart = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === incarnationLog.incarnation);
   const earlier = lives.slice(0, -1);
-  if (earlier.length === 0 || hasRecordsHash(entries.slice(0, opening))) return null;
-  const [left, found] = [recordsAfter(earlier.at(-1)!), incarnationLog.records!].map((records) => serializeRunRecords(records));
-  if (left !== found)
+  if (earlier.length === 0 || hasRecordsHash(entries.slice(0, sessionStart))) return null;
+  const [previousRecords, initialRecords] = [recordsAfter(earlier.at(-1)!), incarnationLog.records!].map((records) =>
+    serializeRunRecords(records),
+  );
+  if (previousRecords !== initialRecords)
     return `session ${incarnationLog.incarnation} did not start with the records that the previous session left`;
   return findReplayMismatch(repository, run, earlier, entries);
 }
@@ -143,12 +145,12 @@ export async function writeFork(
   { from, run, entry }: { readonly from: string; readonly run: string; readonly entry: number },
   records: readonly StoredWrite[],
 ): Promise<void> {
-  const before = await stat(places.blobs(from)).catch(() => null);
-  if (before !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
+  const sourceBlobs = await stat(places.blobs(from)).catch(() => null);
+  if (sourceBlobs !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
   await copyChangeRefs(repository, from, run);
-  const renamed = runRenamer(places, repository, from, run);
+  const renameRun = runRenamer(places, repository, from, run);
   const writes = records.map((record) => {
-    const value = renamed(JSON.parse(record.value) as Json);
+    const value = renameRun(JSON.parse(record.value) as Json);
     // Activities that were in flight at the fork point are marked cancelled, and the run's actor decides what to do about them.
     const cancelled = record.room === 'host' && record.table === 'activity' ? { ...(value as object), cancelled: true } : value;
     const key = record.room === work.WORK_ROOM && record.table === 'run' && record.key === from ? run : record.key;
@@ -177,14 +179,14 @@ async function copyChangeRefs(repository: string, from: string, run: string): Pr
  * Returns a function that renames the run everywhere in a record: in `run` fields, the branch, refs, paths and host addresses.
  */
 function runRenamer(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
-  const [old, now] = [runHostIdentity(repository, from), runHostIdentity(repository, run)];
+  const [oldHost, newHost] = [runHostIdentity(repository, from), runHostIdentity(repository, run)];
   const prefixes: readonly (readonly [string, string])[] = [
     [`refs/heads/skein/${from}`, `refs/heads/skein/${run}`],
     [`refs/skein/${from}/`, `refs/skein/${run}/`],
     [places.workspaces(from), places.workspaces(run)],
     [places.runDirectory(from), places.runDirectory(run)],
-    [`${old.realm}/${old.host}/`, `${now.realm}/${now.host}/`],
-    [`host:${old.realm}/${old.host}`, `host:${now.realm}/${now.host}`],
+    [`${oldHost.realm}/${oldHost.host}/`, `${newHost.realm}/${newHost.host}/`],
+    [`host:${oldHost.realm}/${oldHost.host}`, `host:${newHost.realm}/${newHost.host}`],
   ];
   const rename = (value: Json): Json => {
     if (typeof value === 'string') {

@@ -18,7 +18,7 @@ import { inputLine } from './input-text.ts';
 
 /** These two limits bound the work for a conversation between hosts that never ends. */
 const ROUNDS_MAX = 256;
-const FACTS_MAX = 100_000;
+const RECORDS_MAX = 100_000;
 
 /** A message from a journal. `cause` is the id of the message that led to it, and `correlation` is shared by its whole chain. */
 export interface TracedMessage {
@@ -78,18 +78,18 @@ export class Trace {
       if (cause !== null && message !== null && roots.has(message)) this.effects.add(cause);
     for (const root of roots) this.effects.add(root);
     for (let round = 0; round < ROUNDS_MAX && this.isComplete; round++) {
-      this.#connect();
+      this.#followLinks();
       const keys = [...this.effects, ...this.causes].filter((key) => !this.#queriedKeys.has(key));
       if (keys.length === 0) return;
       // oxlint-disable-next-line no-await-in-loop -- each round follows what the last one found
       await this.#lookUp(keys);
     }
-    this.#connect();
+    this.#followLinks();
     this.isComplete = false;
   }
 
   /** Extends `effects` and `causes` along the links between the messages found so far. */
-  #connect(): void {
+  #followLinks(): void {
     const links = new Map<string, string[]>();
     const link = (from: string | null, to: string): void => {
       if (from === null || from === to) return;
@@ -121,50 +121,51 @@ export class Trace {
         for (const input of page.inputs) this.#addInput(host, input);
         for (const entry of page.entries) this.#addEntry(host, entry);
         cursor = page.cursor;
-        if (this.#seen.size > FACTS_MAX) return void (this.isComplete = false);
+        if (this.#seen.size > RECORDS_MAX) return void (this.isComplete = false);
       } while (cursor !== null);
     }
   }
 
   /** Marks a record as seen, and returns whether it was new. */
-  #isNew(name: string): boolean {
+  #markSeen(name: string): boolean {
     return this.#seen.size < this.#seen.add(name).size;
   }
 
   /** Adds a journaled input to `outcomes`, `steps` or `messages`, depending on its kind. */
-  #addInput(host: string, placed: PlacedInput): void {
-    const { input, at, incarnation, commit, room } = placed;
+  #addInput(host: string, journalInput: PlacedInput): void {
+    const { input, at, incarnation, commit, room } = journalInput;
     if (input.kind === 'activity') {
       const step = `${host} ${outcomeId(incarnation, commit, input.key)}`;
-      if (this.#isNew(step)) this.outcomes.set(step, { text: inputLine(placed).what, hash: hashOfOutcome(input.outcome) });
+      if (this.#markSeen(step))
+        this.outcomes.set(step, { text: inputLine(journalInput).what, hash: hashOfOutcome(input.outcome) });
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
-    const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? placed.place : input.envelope.id}`;
+    const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
     const requests = handlerRequests(input);
     for (const [i, request] of requests.entries()) {
       const [agent = '', message = ''] = String(request['key']).split('/');
       const what = this.#queriedKeys.has(message) ? formatHandlerRequest(request) : null;
-      if (what !== null && this.#isNew(`${name} ${i}`))
+      if (what !== null && this.#markSeen(`${name} ${i}`))
         this.steps.push({ message, line: { entry: null, at, incarnation, commit, kind: 'step', who: `agent ${agent}`, what } });
     }
-    if (input.kind === 'local' || requests.length > 0 || !this.#isNew(name)) return;
+    if (input.kind === 'local' || requests.length > 0 || !this.#markSeen(name)) return;
     const { id, causation: cause, correlation, idempotencyKey } = input.envelope;
-    const { kind, who, what } = inputLine(placed);
+    const { kind, who, what } = inputLine(journalInput);
     const line = { entry: null, at, incarnation, commit, kind, who, what: `${what} on ${host}` };
     this.messages.push({ id, cause, correlation, idempotencyKey, line });
   }
 
   #addEntry(host: string, entry: LedgerEntry): void {
     const header = decodeLedgerHeader(entry.header);
-    if (header === null || !this.#isNew(`${host} ${entry.index}`)) return;
+    if (header === null || !this.#markSeen(`${host} ${entry.index}`)) return;
     const { time: at, incarnation, commit, kind, causation: cause } = header;
     const body = parseEntryBody(entry);
     const key = String(body['key']);
-    const named = kind === 'decision' ? body['message'] : body['room'] === 'flow' ? key.slice(key.indexOf('/') + 1) : null;
+    const messageId = kind === 'decision' ? body['message'] : body['room'] === 'flow' ? key.slice(key.indexOf('/') + 1) : null;
     this.entries.push({
       host,
       cause,
-      message: typeof named === 'string' && /^[0-9a-f]{32}$/.test(named) ? named : null,
+      message: typeof messageId === 'string' && /^[0-9a-f]{32}$/.test(messageId) ? messageId : null,
       outcome:
         kind === 'activity.outcome'
           ? { step: `${host} ${outcomeId(incarnation, commit, key)}`, key, hash: body['outcome'] }

@@ -104,7 +104,7 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
   try {
     const live = readStoreStatus(path)?.opened?.alive === true;
     report = { ...report, live };
-    const [size, entry] = [storeBytes(path), readLedgerLength(path)];
+    const [size, ledgerLength] = [storeBytes(path), readLedgerLength(path)];
     const { record, bytes, ...counts } = await fromHistory<PrunePlan>((done) => new SqliteHistory(path).planPrune(before, done));
     const isNeeded = counts.entries + counts.commits > 0;
     if (isNeeded && !dryRun && live) {
@@ -114,7 +114,7 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
           'busy',
           `its process did not take the request (${typeof answer === 'string' ? answer : answer.detail})`,
         );
-      await awaitPruning(path, entry);
+      await awaitPruning(path, ledgerLength);
     } else if (isNeeded && !dryRun) await pruneClosed(path, { path: witness, name }, record);
     report = { ...report, ...counts };
     const note = dryRun || canShrink(path) ? null : shrinkOldFile(path, live);

@@ -51,19 +51,19 @@ export async function searchLedgers<T>(
   const items: T[] = [];
   let [scanned, chars] = [0, 0];
   while (items.length < limit && scanned < SCANNED_MAX && chars < CHARS_MAX) {
-    const drained = readers.find(({ left: remaining, buffer }) => remaining > 0 && buffer.length === 0);
-    if (drained !== undefined) {
-      const { source, left: remaining } = drained;
+    const emptyReader = readers.find(({ left: remaining, buffer }) => remaining > 0 && buffer.length === 0);
+    if (emptyReader !== undefined) {
+      const { source, left: remaining } = emptyReader;
       const from = Math.max(0, remaining - batch);
       // oxlint-disable-next-line no-await-in-loop -- a fleet in this process gets its turn between two batches
       const entries = await nextTurn().then(() => source.read(from, remaining - from));
-      drained.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
-      if (drained.buffer.length === 0) [drained.left, scanned] = [from, scanned + remaining - from]; // the whole batch was pruned
+      emptyReader.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
+      if (emptyReader.buffer.length === 0) [emptyReader.left, scanned] = [from, scanned + remaining - from]; // the whole batch was pruned
       continue;
     }
-    const open = readers.filter(({ buffer }) => buffer.length > 0);
-    if (open.length === 0) break;
-    const newest = open.reduce((a, b) => (b.buffer.at(-1)!.at > a.buffer.at(-1)!.at ? b : a));
+    const readersWithEntries = readers.filter(({ buffer }) => buffer.length > 0);
+    if (readersWithEntries.length === 0) break;
+    const newest = readersWithEntries.reduce((a, b) => (b.buffer.at(-1)!.at > a.buffer.at(-1)!.at ? b : a));
     const entry = newest.buffer.pop()!;
     scanned += newest.left - entry.index;
     chars += entry.text?.length ?? 0;

@@ -37,11 +37,11 @@ export const MISSING_LEDGER_TEXT = 'was countersigned but is missing';
  * that was saved earlier.
  */
 export function verifyAllLedgers(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
-  const reading = readWitness(places.witness);
+  const witnessState = readWitness(places.witness);
   const findings = [
-    ...checkCombinedRoot(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness'),
+    ...checkCombinedRoot(places, witnessState?.fleet ?? null, witnessState?.logs.map(({ note }) => note) ?? [], 'the witness'),
   ];
-  const known = new Map(reading?.logs.map(({ name, origin }) => [name, origin]));
+  const originByName = new Map(witnessState?.logs.map(({ name, origin }) => [name, origin]));
   // The saved checkpoints by origin; a ledger without one was created after they were saved.
   const saved = new Map<string, string>();
   if (against !== null) {
@@ -56,7 +56,7 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
       );
     for (const note of notes) if (note !== fleet) saved.set(parseNote(note)?.checkpoint.origin ?? '', note);
     findings.push(...checkCombinedRoot(places, fleet, [...saved.values()], 'the saved checkpoint'));
-    const witnessedOrigins = new Set(reading?.logs.map(({ origin }) => origin));
+    const witnessedOrigins = new Set(witnessState?.logs.map(({ origin }) => origin));
     for (const origin of saved.keys())
       if (!witnessedOrigins.has(origin))
         findings.push(`the ledger ${origin} is in the saved checkpoint but is missing here: its run was dropped or deleted`);
@@ -65,14 +65,14 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
   findings.push(...gone.map((name) => `the ledger of ${name} ${MISSING_LEDGER_TEXT}`));
   // The witness's names for ledgers are not signed, and a name resolves to only one file. Two ledgers with the same name could
   // therefore hide that one is missing.
-  for (const { name, origin } of reading?.logs ?? [])
-    if (known.get(name) !== origin)
+  for (const { name, origin } of witnessState?.logs ?? [])
+    if (originByName.get(name) !== origin)
       findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
   const ledgers = [...stores].map(([name, store]) => {
-    const own = saved.get(known.get(name) ?? '');
+    const own = saved.get(originByName.get(name) ?? '');
     return verifyNamedLedger(places, name, store, own === undefined ? {} : { against: own });
   });
-  const { fleet = null, logs = [] } = reading ?? {};
+  const { fleet = null, logs = [] } = witnessState ?? {};
   const checkpoint = fleet === null ? null : [fleet, ...logs.map(({ note }) => note)].join('\n');
   const signed = fleet === null ? undefined : parseNote(fleet)?.checkpoint;
   const sound = findings.length === 0 && ledgers.every((one) => one.sound);
@@ -124,12 +124,12 @@ export function findLedgerStores(
     if (existsSync(store)) stores.set(name, store);
     else gone.push(name);
   }
-  for (const started of existsSync(join(places.home, 'mesh')) ? readdirSync(join(places.home, 'mesh')) : [])
-    if (existsSync(meshStore(places.home, started))) stores.set(`mesh/${started}`, meshStore(places.home, started));
-  const known = new Set(stores.values());
+  for (const meshName of existsSync(join(places.home, 'mesh')) ? readdirSync(join(places.home, 'mesh')) : [])
+    if (existsSync(meshStore(places.home, meshName))) stores.set(`mesh/${meshName}`, meshStore(places.home, meshName));
+  const knownPaths = new Set(stores.values());
   for (const id of existsSync(hostsDirectory(places)) ? readdirSync(hostsDirectory(places)) : []) {
     const store = storePathForOrigin(places, id);
-    if (!known.has(store) && existsSync(store)) {
+    if (!knownPaths.has(store) && existsSync(store)) {
       const name = candidateNames(places, store, id).find((one) => !stores.has(one) && !gone.includes(one));
       if (name !== undefined) stores.set(name, store);
     }

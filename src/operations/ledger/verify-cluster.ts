@@ -74,16 +74,22 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const notes: string[] = [];
   for (const host of heads.value) {
     const [name, origin] = [ledgerName(host), hostLedgerOrigin(host)];
-    const seen = witnesses.flatMap(({ name: who, reading }): KeptNote[] =>
+    const witnessedNotes = witnesses.flatMap(({ name: witnessName, reading }): KeptNote[] =>
       (reading?.logs ?? [])
         .filter((log) => log.origin === origin)
-        .map(({ note }) => ({ note, what: `the checkpoint that ${who} countersigned` })),
+        .map(({ note }) => ({ note, what: `the checkpoint that ${witnessName} countersigned` })),
     );
-    const own = saved.filter((note) => note.startsWith(`${origin}\n`)).map((note) => ({ note, what: 'the saved checkpoint' }));
+    const savedNotes = saved
+      .filter((note) => note.startsWith(`${origin}\n`))
+      .map((note) => ({ note, what: 'the saved checkpoint' }));
     const { sound, entries, signed, pruned, checkpoint, findings, journal } = await inSnapshot(host.database, async (snapshot) =>
-      verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, { kept: [...seen, ...own], keys, cipher }),
+      verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, {
+        kept: [...witnessedNotes, ...savedNotes],
+        keys,
+        cipher,
+      }),
     );
-    const witnessed = Math.max(0, ...seen.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
+    const witnessed = Math.max(0, ...witnessedNotes.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
     ledgers.push({
       name,
       sound,
@@ -96,14 +102,14 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     });
     if (checkpoint !== null) notes.push(checkpoint);
   }
-  const isWhole = options.partition === null || options.partition === fleet.name;
-  const { databases, unreached } = isWhole ? await cluster.stores() : { databases: [], unreached: [] };
-  const stored = await Promise.all(
+  const isWholeFleet = options.partition === null || options.partition === fleet.name;
+  const { databases, unreached } = isWholeFleet ? await cluster.stores() : { databases: [], unreached: [] };
+  const blobResults = await Promise.all(
     databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),
   );
   const findings = [
-    ...findContradictions(heads.value, witnesses, saved, isWhole, unreached),
-    ...stored.flatMap((one) => one.findings),
+    ...findContradictions(heads.value, witnesses, saved, isWholeFleet, unreached),
+    ...blobResults.flatMap((one) => one.findings),
   ];
   return {
     ok: true,
@@ -114,8 +120,8 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
       findings,
       checkpoint: notes.length === 0 ? null : notes.join('\n'),
       unreached,
-      blobs: stored.reduce((sum, { blobs }) => sum + blobs, 0),
-      uncheckedBlobs: stored.reduce((sum, { unchecked }) => sum + unchecked, 0),
+      blobs: blobResults.reduce((sum, { blobs }) => sum + blobs, 0),
+      uncheckedBlobs: blobResults.reduce((sum, { unchecked }) => sum + unchecked, 0),
       witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
     },
   };
@@ -150,27 +156,28 @@ function findContradictions(
   heads: readonly LedgerHead[],
   witnesses: readonly Witness[],
   saved: readonly string[],
-  isWhole: boolean,
+  isWholeFleet: boolean,
   unreached: readonly UnreachedRegion[],
 ): ReadonlySet<string> {
   const [origins, unreachedNames] = [new Set(heads.map(hostLedgerOrigin)), unreachedLedgers(unreached)];
   const found = new Set<string>();
-  for (const { name: who, reading } of witnesses) {
+  for (const { name: witnessName, reading } of witnesses) {
     for (const { origin, detail } of reading?.splits ?? [])
-      if (origins.has(origin)) found.add(`${who} saw a different history of ${origin}: ${detail}`);
+      if (origins.has(origin)) found.add(`${witnessName} saw a different history of ${origin}: ${detail}`);
     for (const { origin, name } of reading?.logs ?? [])
-      if (isWhole && !origins.has(origin) && !unreachedNames.has(name)) found.add(`the ledger ${name} ${MISSING_LEDGER_TEXT}`);
+      if (isWholeFleet && !origins.has(origin) && !unreachedNames.has(name))
+        found.add(`the ledger ${name} ${MISSING_LEDGER_TEXT}`);
   }
   const absent = saved.map((note) => parseNote(note)!.checkpoint.origin).filter((origin) => !origins.has(origin));
   if (unreached.length > 0) return found; // the missing ledgers may be in an unreachable region
-  if (isWhole) for (const origin of absent) found.add(`the ledger ${origin} is in the saved checkpoint but is missing here`);
+  if (isWholeFleet) for (const origin of absent) found.add(`the ledger ${origin} is in the saved checkpoint but is missing here`);
   else if (absent.length > 0 && absent.length === saved.length) found.add('the saved checkpoint does not cover this ledger');
   return found;
 }
 
 async function collectWitnesses(cluster: Cluster, home: string | undefined): Promise<readonly Witness[]> {
   const local = home === undefined ? null : readWitness(nodeWitnessPath(home, cluster.fleet.name));
-  const asked = (await cluster.nodes()).map(async ({ name: node, state }): Promise<Witness> => {
+  const nodeWitnesses = (await cluster.nodes()).map(async ({ name: node, state }): Promise<Witness> => {
     const name = `node ${node}`;
     if (state === 'dead') return { name, problem: 'it is down', reading: null };
     try {
@@ -182,7 +189,7 @@ async function collectWitnesses(cluster: Cluster, home: string | undefined): Pro
     }
   });
   return [
-    ...(await Promise.all(asked)),
+    ...(await Promise.all(nodeWitnesses)),
     ...(local === null ? [] : [{ name: 'this state directory', problem: null, reading: local }]),
   ];
 }

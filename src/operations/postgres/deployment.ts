@@ -45,9 +45,9 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     deadLetters: async (query) => (await flows()).openLetters(await link(), query),
     ledgers: async () => (await import('../ledger/sources.ts')).clusterLedgers(await link()),
     async verify({ ledger, all = false, against = null, keys = null }) {
-      const [{ verifyCluster }, own] = await Promise.all([proofs(), link()]);
-      const report = unwrap(await verifyCluster(own, { partition: all ? null : ledger, against, keys, home }));
-      return { of: 'cluster', fleet: own.fleet.name, report };
+      const [{ verifyCluster }, client] = await Promise.all([proofs(), link()]);
+      const report = unwrap(await verifyCluster(client, { partition: all ? null : ledger, against, keys, home }));
+      return { of: 'cluster', fleet: client.fleet.name, report };
     },
     prove: async (ledger, index) => unwrap(await (await proofs()).proveInCluster(await link(), ledger, index)),
     explain: async (subject) => ({ ...unwrap(await (await history()).explainInCluster(await link(), subject)), run: null }),
@@ -57,8 +57,8 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     },
     prune: async (request) => unwrap(await (await history()).pruneCluster(await link(), request)),
     withPolicy: async (use, mayCreate) => withPolicyCopy(await cluster.control(mayCreate), use),
-    backUp: () => Promise.reject(notCovered('backup', 'back up', 'pg_dump --schema=skein, or continuous archiving')),
-    restore: () => Promise.reject(notCovered('restore', 'restore', 'pg_restore, or point-in-time recovery')),
+    backUp: () => Promise.reject(unsupportedInCluster('backup', 'back up', 'pg_dump --schema=skein, or continuous archiving')),
+    restore: () => Promise.reject(unsupportedInCluster('restore', 'restore', 'pg_restore, or point-in-time recovery')),
   };
 }
 
@@ -78,7 +78,7 @@ async function withPolicyCopy<T>({ database }: ControlPlane, use: (policy: Store
   }
 }
 
-function notCovered(command: string, action: string, tools: string): ProblemError {
+function unsupportedInCluster(command: string, action: string, tools: string): ProblemError {
   const what = `skein ${command} does not cover a cluster, whose data is in PostgreSQL`;
   return failure('refused', what, `use ${tools}; pass --local to ${action} only the state directory`);
 }

@@ -74,14 +74,18 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
   const place = `the fleet ${fleet}`;
   if (!isWord && host !== null && !`${host}/`.startsWith(`${FLOW_HOST}${fleet}/`))
     return { place, main: null, hosts: [], unreadable: [] };
-  const word = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
-  const only = isWord && word === fleet ? null : word;
-  const partitions = (await readPartitions(link, HOST_ACTOR, [DEAD_TABLE])).filter(({ name }) => name === (only ?? name));
+  const requestedName = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
+  const selectedPartition = isWord && requestedName === fleet ? null : requestedName;
+  const partitions = (await readPartitions(link, HOST_ACTOR, [DEAD_TABLE])).filter(
+    ({ name }) => name === (selectedPartition ?? name),
+  );
   const { unreached } = await link.stores();
-  const unreadable = unreached.flatMap((one) => (only === null || one.partitions.includes(only) ? [one.problem] : []));
-  if (isWord && only !== null && unreadable.length > 0) throw failure('missing', unreadable[0]!, 'skein doctor');
-  if (isWord && only !== null && partitions.length === 0)
-    throw failure('usage', `${place} has no partition ${only}`, 'skein status');
+  const unreadable = unreached.flatMap((one) =>
+    selectedPartition === null || one.partitions.includes(selectedPartition) ? [one.problem] : [],
+  );
+  if (isWord && selectedPartition !== null && unreadable.length > 0) throw failure('missing', unreadable[0]!, 'skein doctor');
+  if (isWord && selectedPartition !== null && partitions.length === 0)
+    throw failure('usage', `${place} has no partition ${selectedPartition}`, 'skein status');
   const hosts = partitions.map((partition): LetterStore => ({
     host: FLOW_HOST + partition.name,
     fleet,

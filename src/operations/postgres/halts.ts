@@ -84,14 +84,14 @@ export function clusterHalts(cluster: Cluster): HaltControl {
  */
 async function order(
   cluster: Cluster,
-  { key, ...asked }: HaltRequest,
+  { key, ...haltFields }: HaltRequest,
   person: string | undefined,
   onRecorded: (id: string) => void,
 ): Promise<RecordedHalt> {
   const [{ home }, { database, halts }] = [cluster, await cluster.control()];
   const began = performance.now();
   const operator = onBehalfOf(haltingSigner(key, home), person);
-  const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, at: Date.now() } as const;
+  const draft = { ...haltFields, kind: 'halt', names: null, share: 0, by: operator.name, at: Date.now() } as const;
   const [appended, authority] = await halts.change(
     (record) => [record.append(draft, operator.sign), record.read().authority] as const,
   );
@@ -103,13 +103,13 @@ async function order(
   const nodes = await awaitAcknowledgements(database, appended.order.epoch);
   const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
   // A global halt misses the work in the local state directory if that directory does not mirror the cluster's halts.
-  const isMissed = isMirrored === null && home !== null && asked.scope === 'global' && isHomeBusy(home);
+  const missesLocalWork = isMirrored === null && home !== null && haltFields.scope === 'global' && isHomeBusy(home);
   // A node sets `unknown` to the scopes that it has if the halt's scope matches none of them.
-  const isUnknown = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
+  const matchesNoScope = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
   const { resumeNeeds, roles } = resumeTerms(authority, operator.publicKey);
   return {
     id,
-    ...asked,
+    ...haltFields,
     by: operator.name,
     durableMs,
     acknowledgedMs: isAcknowledged ? Math.round(performance.now() - began) : null,
@@ -117,8 +117,8 @@ async function order(
     fenced: 0,
     resumeNeeds,
     roles,
-    ...(isUnknown ? { unknown: [...new Set(nodes.flatMap(({ unknown }) => unknown ?? []))] } : {}),
-    ...(isMissed ? { unreached: [home] } : {}),
+    ...(matchesNoScope ? { unknown: [...new Set(nodes.flatMap(({ unknown }) => unknown ?? []))] } : {}),
+    ...(missesLocalWork ? { unreached: [home] } : {}),
     cluster: { reached: true },
     nodes: nodes.map(({ unknown: _unknown, ...node }) => node),
   };
@@ -132,18 +132,18 @@ async function orderLocally(
   { location, home, isNode }: Cluster,
   request: HaltRequest,
   person: string | undefined,
-  why: string,
+  databaseError: string,
 ): Promise<RecordedHalt> {
-  const nothing = (details: readonly string[]): ProblemError =>
-    failure('missing', `nothing was halted: ${why}`, 'run skein halt in the home of each node', details);
-  if (home === null || (!isNode && !isHomeBusy(home))) throw nothing([]);
+  const nothingHaltedError = (details: readonly string[]): ProblemError =>
+    failure('missing', `nothing was halted: ${databaseError}`, 'run skein halt in the home of each node', details);
+  if (home === null || (!isNode && !isHomeBusy(home))) throw nothingHaltedError([]);
   try {
     // Drop `unknown`, the warning that the scope matched nothing. A node that cannot reach the database loses its lease and
     // closes its partitions, so no scope would match.
     const { unknown: _unknown, ...report } = await directoryDeployment(location, home).halts.order(request, person);
-    return { ...report, cluster: { reached: false, error: why } };
+    return { ...report, cluster: { reached: false, error: databaseError } };
   } catch (error) {
-    throw error instanceof ProblemError ? nothing([error.message]) : error;
+    throw error instanceof ProblemError ? nothingHaltedError([error.message]) : error;
   }
 }
 

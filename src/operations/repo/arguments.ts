@@ -22,7 +22,7 @@ const pruneOptions: OptionRule = (value, name) => {
   const { keep, days } = (value ?? {}) as { readonly keep?: unknown; readonly days?: unknown };
   return is.object(value, name) ?? amount(keep, `${name}.keep`) ?? amount(days, `${name}.days`);
 };
-const request = is.shape({
+const haltRequest = is.shape({
   scope: is.required(text),
   level: is.required(is.oneOf('FROZEN', 'REDUCING', 'HALTED', 'KILLED')),
   reason: is.required(text),
@@ -49,11 +49,11 @@ const runRequest: OptionRule = (value, name) => {
   );
 };
 const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
-const choice: OptionRule = (value, name) => {
+const agentChoice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
   const texts = is.listOf(text);
-  const wrong = text(agent, `${name}.name`) ?? text(spec, `${name}.spec`) ?? text(description, `${name}.description`);
-  return is.object(value, name) ?? wrong ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
+  const textError = text(agent, `${name}.name`) ?? text(spec, `${name}.spec`) ?? text(description, `${name}.description`);
+  return is.object(value, name) ?? textError ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
 
 const resolveOptions = is.shape({
@@ -78,7 +78,7 @@ const draftOptions = is.shape({
 
 /** The rules for each method, in the order of its parameters. */
 const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
-  halt: { request },
+  halt: { request: haltRequest },
   resumeHalt: { id: text, reason: text, key: maybeText },
   raised: { run, changed: is.object },
   thaw: { scope: text, key: maybeText },
@@ -130,7 +130,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   publishTasks: { run, tasks: is.listOf(text), options: deliveryOptions },
   drop: { run, options: is.object },
   prune: { options: pruneOptions },
-  agents: { configured: is.optional(is.listOf(choice)) },
+  agents: { configured: is.optional(is.listOf(agentChoice)) },
   resetAgent: { name: text },
 };
 

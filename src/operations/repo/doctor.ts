@@ -38,7 +38,7 @@ export interface Finding {
   readonly next: string;
 }
 
-const FILES_MIN = 1024; // the Linux default, which test runners assume
+const OPEN_FILES_MIN = 1024; // the Linux default, which test runners assume
 const CLOCK_BEHIND_MS = 60_000; // a record that is further in the future than this suggests a wrong clock
 const SHOWN_MAX = 5; // findings shown per kind; further ones are only counted
 
@@ -133,11 +133,11 @@ async function checkOpenFiles(): Promise<Finding> {
     outputBytesMax: 100,
   });
   const text = stdout.toString().trim();
-  if (Number(text) < FILES_MIN)
+  if (Number(text) < OPEN_FILES_MIN)
     return warning(
       'open files',
-      `the limit is ${text} per process, but test runners need ${FILES_MIN}`,
-      `ulimit -n ${FILES_MIN}`,
+      `the limit is ${text} per process, but test runners need ${OPEN_FILES_MIN}`,
+      `ulimit -n ${OPEN_FILES_MIN}`,
     );
   return passed('open files', `${text} per process`);
 }
@@ -182,17 +182,17 @@ export async function examineHome(
   const [diskProblem, size] = await Promise.all([diskSpaceProblem(repository), directorySize(places.home)]);
   const halts = new Halts(places).listReadOnly();
   const { stores, newest } = checkHostStores(places, runs);
-  const last = Math.max(newest, ...runs.map(({ startedAt }) => startedAt));
+  const newestRecordTime = Math.max(newest, ...runs.map(({ startedAt }) => startedAt));
   const findings = [
     ...(diskProblem === null ? [] : [missing('disk', diskProblem)]),
     ...(halts.ok ? [] : [missing('halts', halts.problem)]),
     ...limitFindings(runs.flatMap(runFinding), 'skein runs'),
     ...limitFindings(stores, 'skein verify --all'),
-    ...(last > now + CLOCK_BEHIND_MS
+    ...(newestRecordTime > now + CLOCK_BEHIND_MS
       ? [
           warning(
             'clock',
-            `the clock is ${Math.round((last - now) / 60_000)} min behind the newest record`,
+            `the clock is ${Math.round((newestRecordTime - now) / 60_000)} min behind the newest record`,
             'if the clock is wrong, correct it or enable NTP; if it was ahead before, only the times in the history stay ahead',
           ),
         ]
@@ -239,7 +239,7 @@ function checkHostStores(
 }
 
 /** Keeps the first `SHOWN_MAX` findings, and replaces the rest by a count and the command that lists them all. */
-function limitFindings(findings: readonly Finding[], all: string): readonly Finding[] {
+function limitFindings(findings: readonly Finding[], listCommand: string): readonly Finding[] {
   const more = findings.length - SHOWN_MAX;
-  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), warning('more', `${more} more of the same kind`, all)];
+  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), warning('more', `${more} more of the same kind`, listCommand)];
 }

@@ -69,12 +69,12 @@ export async function recordSent(site: Site, run: string, all: readonly work.Out
 }
 
 /**
- * Appends an entry through the run's live host, or reopens the ended run to do so. `entryBy` builds the entry from the resolved
+ * Appends an entry through the run's live host, or reopens the ended run to do so. `buildEntry` builds the entry from the resolved
  * name of the person `by`. Returns null on success, and otherwise the reason for the failure.
  */
-async function recordInLedger(site: Site, by: string, entryBy: (person: string) => Entry): Promise<string | null> {
+async function recordInLedger(site: Site, by: string, buildEntry: (person: string) => Entry): Promise<string | null> {
   const { resolvePersonName, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
-  const entry = entryBy(await resolvePersonName(site.repository, by));
+  const entry = buildEntry(await resolvePersonName(site.repository, by));
   const data = entry.kind === 'delivery' ? entry.delivery : entry.outward;
   for (let tries = 0; tries < RECORD_TRIES; tries++) {
     const stored = await storedRun(site, data.run);

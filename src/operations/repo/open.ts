@@ -103,27 +103,27 @@ export function recordNotifications(runs: Fleet, run: string, sent: Parameters<t
 function createRuns(site: Site): Fleet {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
-  const starting = () => import('./run-start.ts');
-  const editing = () => import('../../features/run/delivery/edit-tasks.ts');
-  const retention = () => import('./retention.ts');
-  const reputation = () => import('../../features/run/history/reputation/reputation.ts');
+  const loadRunStart = () => import('./run-start.ts');
+  const loadTaskEditing = () => import('../../features/run/delivery/edit-tasks.ts');
+  const loadRetention = () => import('./retention.ts');
+  const loadReputation = () => import('../../features/run/history/reputation/reputation.ts');
   const fleet = withCheckedArguments({
     repository,
     home: places.home,
 
-    prepare: async (request) => (await starting()).prepareRun(site, request),
+    prepare: async (request) => (await loadRunStart()).prepareRun(site, request),
     draft: async (request, options) => (await import('./draft-plan.ts')).draftPlan(site, request, options),
-    start: async (prepared, options) => (await starting()).startRun(site, prepared, options),
-    resume: async (run, limits, options) => (await starting()).resumeRun(site, run, limits, options),
-    raised: async (run, limits) => (await starting()).limitsRaisedBy(site, run, limits),
-    review: async (run, decision) => (await starting()).decideReview(site, run, decision),
-    reply: async (run, task, text, options = {}) => (await starting()).reply(site, run, task, text, options),
-    merge: async (run, commit, options = {}) => (await starting()).merge(site, run, commit, options),
+    start: async (prepared, options) => (await loadRunStart()).startRun(site, prepared, options),
+    resume: async (run, limits, options) => (await loadRunStart()).resumeRun(site, run, limits, options),
+    raised: async (run, limits) => (await loadRunStart()).limitsRaisedBy(site, run, limits),
+    review: async (run, decision) => (await loadRunStart()).decideReview(site, run, decision),
+    reply: async (run, task, text, options = {}) => (await loadRunStart()).reply(site, run, task, text, options),
+    merge: async (run, commit, options = {}) => (await loadRunStart()).merge(site, run, commit, options),
     open: async (run, task) =>
       (await import('../../features/run/delivery/reply-to-task.ts')).openTask({ ...site, ...runAccess(site, run) }, task),
-    addTasks: async (run, file, options = {}) => (await editing()).addTasks(runAccess(site, run), run, file, options),
-    addTask: async (run, task, options = {}) => (await editing()).addTask(runAccess(site, run), run, task, options),
-    cancelTask: async (run, task, options = {}) => (await editing()).cancelTask(runAccess(site, run), run, task, options),
+    addTasks: async (run, file, options = {}) => (await loadTaskEditing()).addTasks(runAccess(site, run), run, file, options),
+    addTask: async (run, task, options = {}) => (await loadTaskEditing()).addTask(runAccess(site, run), run, task, options),
+    cancelTask: async (run, task, options = {}) => (await loadTaskEditing()).cancelTask(runAccess(site, run), run, task, options),
 
     list: () => listRuns(site),
     read: (run) => readRun(site, run),
@@ -136,11 +136,11 @@ function createRuns(site: Site): Fleet {
     publish: (run, text, options) => publish(site, run, text, options),
     publishTasks: (run, tasks, options) => publishTasks(site, run, tasks, options),
 
-    drop: async (run, options) => (await retention()).dropRun(site, run, options),
-    prune: async (options) => (await retention()).pruneRuns(site, options),
+    drop: async (run, options) => (await loadRetention()).dropRun(site, run, options),
+    prune: async (options) => (await loadRetention()).pruneRuns(site, options),
 
-    agents: async (configured = []) => (await reputation()).listAgents(site, configured),
-    resetAgent: async (name) => (await reputation()).resetAgent(site, name),
+    agents: async (configured = []) => (await loadReputation()).listAgents(site, configured),
+    resetAgent: async (name) => (await loadReputation()).resetAgent(site, name),
 
     halt: (request) => orderHalt(site, request),
     resumeHalt: (id, reason, key) => halts.resume(id, reason, key),

@@ -24,7 +24,7 @@ import {
   diskUsage,
   listRuns,
   unknownRun,
-  liveProblem,
+  alreadyRunningProblem,
   HOST_TIMEOUT_MS,
 } from './run-records.ts';
 
@@ -70,22 +70,22 @@ export async function dropRun(
 async function checkDroppable(site: Site, run: string, force: boolean): Promise<Outcome<null>> {
   const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_TIMEOUT_MS);
   if (reply.kind === 'answer' || reply.kind === 'no-answer')
-    return liveProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
+    return alreadyRunningProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
   if (!(await isKnownRun(site, run))) return unknownRun(run);
   const stored = await storedRun(site, run);
-  if (stored.ok && stored.value.reading.owner !== null) return liveProblem(run, stored.value.reading.owner);
+  if (stored.ok && stored.value.reading.owner !== null) return alreadyRunningProblem(run, stored.value.reading.owner);
   const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;
   if (held > 0 && !force) {
     const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
     return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
   }
-  const asking = stored.ok ? stored.value.view.tasks.find(({ state }) => state === 'needs-input') : undefined;
-  if (asking !== undefined && !force)
+  const taskNeedingInput = stored.ok ? stored.value.view.tasks.find(({ state }) => state === 'needs-input') : undefined;
+  if (taskNeedingInput !== undefined && !force)
     return refuse(
       'refused',
-      `task ${asking.spec.id} of run ${run} needs input`,
+      `task ${taskNeedingInput.spec.id} of run ${run} needs input`,
       [],
-      `skein reply ${run} ${asking.spec.id} -m TEXT, or skein runs drop ${run} --force`,
+      `skein reply ${run} ${taskNeedingInput.spec.id} -m TEXT, or skein runs drop ${run} --force`,
     );
   const edited = force ? [] : await editedCheckouts(site, run);
   if (edited.length > 0)
@@ -121,9 +121,9 @@ export async function pruneRuns(
   // have hundreds open.
   const rows = await listRuns(site, (run) => readCaller(site.places, run)?.calls === undefined);
   for (const [index, row] of rows.entries()) {
-    const over = row.phase === 'finished' || row.phase === 'stopped';
-    const old = over ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
-    if (!old || (over && readCaller(site.places, row.run) !== null)) continue;
+    const hasEnded = row.phase === 'finished' || row.phase === 'stopped';
+    const isPrunable = hasEnded ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
+    if (!isPrunable || (hasEnded && readCaller(site.places, row.run) !== null)) continue;
     const result = await (options.dryRun ? checkDroppable(site, row.run, false) : dropRun(site, row.run, { force: false }));
     if (result.ok) pruned.push(row.run);
   }

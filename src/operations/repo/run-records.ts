@@ -47,7 +47,7 @@ const STARTING_MS = 30_000; // a run without a record is reported as starting fo
 export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
   const names = await readdir(join(site.places.home, 'runs')).catch(() => [] as string[]);
   const numbers = names.filter((name) => /^[1-9]\d{0,8}$/.test(name));
-  const claimed = await claimedHere(site);
+  const claimed = await runsClaimedInThisTree(site);
   const runs = [...new Set([...numbers, ...claimed])].toSorted((a, b) => Number(b) - Number(a));
   const rows: RunRow[] = [];
   for (const run of runs.filter(isListed)) {
@@ -59,10 +59,10 @@ export async function listRuns(site: Site, isListed: (run: string) => boolean = 
     }
     const { view, reading } = stored.value;
     const { phase, reason, startedAt, landed } = view.run;
-    const over = phase === 'finished' || phase === 'stopped';
+    const hasEnded = phase === 'finished' || phase === 'stopped';
     rows.push({
       run,
-      phase: over || reading.owner !== null ? phase : 'interrupted',
+      phase: hasEnded || reading.owner !== null ? phase : 'interrupted',
       reason,
       startedAt,
       tasks: view.tasks.length,
@@ -160,7 +160,7 @@ export async function runsWithStore(site: Site): Promise<readonly string[]> {
 
 export async function isKnownRun(site: Site, run: string): Promise<boolean> {
   if ((await stat(site.places.runDirectory(run)).catch(() => null)) !== null) return true;
-  return (await claimedHere(site)).includes(run);
+  return (await runsClaimedInThisTree(site)).includes(run);
 }
 
 /** The error for a run without a store: it is unknown, or was killed right after it got its number. */
@@ -190,7 +190,7 @@ export async function otherWorkingTrees(site: Site): Promise<readonly string[]> 
  * Returns the run numbers that are claimed in git, where a run reserves its number by creating a branch. Numbers that belong to
  * another working tree of the repository are left out.
  */
-async function claimedHere(site: Site): Promise<readonly string[]> {
+async function runsClaimedInThisTree(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];
   const others = await otherWorkingTrees(site);
   const claimed = await claimedRuns(site.io, site.repository);
@@ -215,7 +215,7 @@ export function unknownRun(run: string): { readonly ok: false; readonly problem:
   return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
 }
 
-export function liveProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
+export function alreadyRunningProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
   const who = pid === null ? 'another process' : `process ${pid}`;
   return refuse('refused', `run ${run} is already running in ${who}`, [], `skein status ${run}`);
 }

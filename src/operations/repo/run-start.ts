@@ -35,7 +35,7 @@ import type {
   RunView,
   StartOptions,
 } from '../../features/run/types.ts';
-import { type Site, runAccess, storedRun, runsWithStore, allRunAgents, liveProblem } from './run-records.ts';
+import { type Site, runAccess, storedRun, runsWithStore, allRunAgents, alreadyRunningProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
 
 // Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
@@ -122,7 +122,7 @@ export async function resumeRun(
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const { view, reading } = stored.value;
-  if (reading.owner !== null) return liveProblem(run, reading.owner);
+  if (reading.owner !== null) return alreadyRunningProblem(run, reading.owner);
   const problem =
     (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
@@ -130,14 +130,14 @@ export async function resumeRun(
   const limits = changedLimits(before, changed);
   const refused = raisedLimits(before, limits).length > 0 ? await site.halts.refusalToRaise(run, key) : null;
   if (refused !== null) return { ok: false, problem: refused };
-  const within = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
-  if (!within.ok) return within;
+  const budgetedLimits = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
+  if (!budgetedLimits.ok) return budgetedLimits;
   const standings = await loadStandings(site, view.run.spec.agents, view);
   const remoteMachines = await openMachines(machines, view.run.spec.sandbox);
   if (!remoteMachines.ok) return remoteMachines;
   const { activePolicyReference } = await import('../../platform/policy/policy.ts');
   const policy = activePolicyReference(site.repository);
-  const sessionLimits = withRemoteSlots(within.value, remoteMachines.value);
+  const sessionLimits = withRemoteSlots(budgetedLimits.value, remoteMachines.value);
   return openRun(site, {
     repository: site.repository,
     run,
@@ -256,10 +256,10 @@ export async function withinDailyBudget(
   run: string,
   { limits, ...spec }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,
   spent: number,
-  max: number | null | undefined,
+  dailyMax: number | null | undefined,
 ): Promise<Outcome<work.Limits>> {
   const agents = allRunAgents(spec);
-  if (max === null || max === undefined || isFree(agents)) return { ok: true, value: limits };
+  if (dailyMax === null || dailyMax === undefined || isFree(agents)) return { ok: true, value: limits };
   const runs = async (): Promise<Awaited<ReturnType<DailyBudgetStore['runs']>>> => {
     const stored = await Promise.all(
       (await runsWithStore(site)).map(async (each) => [each, await storedRun(site, each)] as const),
@@ -269,8 +269,8 @@ export async function withinDailyBudget(
     );
   };
   const amount = limits.costMax === null ? null : Math.max(0, limits.costMax - spent);
-  const least = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
-  const share = await reserveDailyBudget({ path: site.places.money, runs }, { run, amount, least }, max);
+  const cheapestAttempt = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
+  const share = await reserveDailyBudget({ path: site.places.money, runs }, { run, amount, least: cheapestAttempt }, dailyMax);
   return share.ok ? { ok: true, value: { ...limits, costMax: spent + share.value } } : share;
 }
 

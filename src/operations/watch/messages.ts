@@ -78,7 +78,7 @@ export interface TicketStatus {
   pullRequest: string | null;
 }
 
-const maybe = Type.Union([Type.String(), Type.Null()]);
+const nullableString = Type.Union([Type.String(), Type.Null()]);
 
 export const StatusChanged: Contract<TicketStatus> = defineContract(
   'watch.event.status.v1',
@@ -87,9 +87,9 @@ export const StatusChanged: Contract<TicketStatus> = defineContract(
     state: Type.String(),
     summary: Type.String(),
     detail: Type.String(),
-    run: maybe,
-    work: maybe,
-    pullRequest: maybe,
+    run: nullableString,
+    work: nullableString,
+    pullRequest: nullableString,
   }),
   BY_TICKET,
 );

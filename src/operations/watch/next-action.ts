@@ -63,9 +63,9 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   if (state.round !== null) return wait({ state: 'working' });
   const handledIds = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
   // Withheld text that the agent did not already receive before it was edited.
-  const missed = observation.withheld.filter(({ id }) => !handledIds.includes(id));
+  const unseenWithheld = observation.withheld.filter(({ id }) => !handledIds.includes(id));
   // Before the first round, a withheld description (`at` is null) is reported by the ticket's status instead.
-  const withheld = missed.find((one) => !handledIds.includes(reportId(one)) && (one.at !== null || state.task !== null));
+  const withheld = unseenWithheld.find((one) => !handledIds.includes(reportId(one)) && (one.at !== null || state.task !== null));
   if (withheld !== undefined) return { is: 'report', withheld, handles: { remarks: [reportId(withheld)] } };
   const retries = unhandled.filter(({ command }) => command === 'retry');
   if (retries.length > 0) return { is: 'retry', handles: { remarks: remarkIds(retries), failedHead: null, conflictHead: null } };
@@ -106,7 +106,7 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   if (state.isRetried && verdict.state === 'not-done')
     return { is: 'round', reply: { text: 'Try again.', by: 'skein' }, handles: {} };
 
-  const obstacle = rules.merge === false ? '' : mergeObstacle(observation, unhandled, missed, verdict, rules);
+  const obstacle = rules.merge === false ? '' : mergeObstacle(observation, unhandled, unseenWithheld, verdict, rules);
   if (obstacle === null) return { is: 'merge', head: pull!.head };
   if (verdict.state === 'landed') return wait({ state: 'in-review', obstacle });
   return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
@@ -153,11 +153,11 @@ function roundForComments({ handled }: TicketState, { description }: Observation
   if (first.text.length > work.REPLY_CHARS_MAX)
     return { is: 'refuse', handles: first.handles, by: first.by, chars: first.text.length };
   let charsLeft = work.REPLY_CHARS_MAX + SEPARATOR.length;
-  const taken = messages.filter(({ text }) => (charsLeft -= text.length + SEPARATOR.length) >= 0);
+  const fittingMessages = messages.filter(({ text }) => (charsLeft -= text.length + SEPARATOR.length) >= 0);
   return {
     is: 'round',
-    reply: { text: taken.map(({ text }) => text).join(SEPARATOR), by: first.by },
-    handles: { ...first.handles, remarks: taken.flatMap(({ handles }) => handles.remarks ?? []) },
+    reply: { text: fittingMessages.map(({ text }) => text).join(SEPARATOR), by: first.by },
+    handles: { ...first.handles, remarks: fittingMessages.flatMap(({ handles }) => handles.remarks ?? []) },
   };
 }
 
@@ -177,7 +177,7 @@ function roundForPullRequest({ handled }: TicketState, { pull }: Observation, ve
 function mergeObstacle(
   observation: Observation,
   unhandled: readonly Remark[],
-  missed: readonly Withheld[],
+  unseenWithheld: readonly Withheld[],
   verdict: CodingVerdict,
   rules: Rules,
 ): string | null {
@@ -188,13 +188,13 @@ function mergeObstacle(
   if (blockers.length > 0) return 'the tickets that block it';
   if (pull.checks.some(({ state }) => state !== 'passed')) return 'CI to pass';
   // A comment was withheld, and no trusted remark has followed it.
-  if (missed.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
+  if (unseenWithheld.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
     return 'a new comment in place of the edited one';
   const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
-  const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
-  if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
+  const latestReviewPerPerson = [...new Map(decisions.map((one) => [one.by, one])).values()];
+  if (!latestReviewPerPerson.every(isApproval)) return 'the approval of everyone who requested changes';
   // An approval that is still unhandled came after the last publication, so it covers the current commit.
-  if (latest.some((one) => unhandled.includes(one))) return null;
+  if (latestReviewPerPerson.some((one) => unhandled.includes(one))) return null;
   // Require a review if the agent only answered a comment, which may not settle it, or if someone else, possibly untrusted,
   // pushed to the branch.
   if (rules.merge === 'approved' || verdict.state !== 'landed' || verdict.hasPushes === true) return 'an approving review';

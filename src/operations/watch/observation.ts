@@ -70,10 +70,10 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   const { tracker, forge, people } = sources;
   // Read the ticket first. A merge closes it, so if it is closed, the pull request that is read next shows the merge.
   const ticket: TaskTicket | null = await tracker.read(id);
-  const read = pullNumber === null || forge === null ? null : await forge.read(pullNumber);
+  const pullWithComments = pullNumber === null || forge === null ? null : await forge.read(pullNumber);
   const isNamed = (account: string): boolean => people.has(account.toLowerCase());
   const isTrusted = ({ authors }: Authored): boolean => authors.length > 0 && authors.every(isNamed);
-  const { comments = [], ...pull } = read ?? {};
+  const { comments = [], ...pull } = pullWithComments ?? {};
   const isWithheld = (text: Authored): boolean => isNamed(text.authors[0] ?? '') && !isTrusted(text);
   const all = [...(ticket?.comments ?? []), ...comments].toSorted((a, b) => a.at - b.at);
   const withheld: Withheld[] = all
@@ -95,7 +95,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
       return isTrusted(one) ? parseRemarks(one) : [];
     }),
     withheld,
-    pull: read === null ? null : (pull as Observation['pull']),
+    pull: pullWithComments === null ? null : (pull as Observation['pull']),
     runVersion: (await sources.runVersions()).get(taskKey(id)) ?? null,
   };
 }

@@ -39,17 +39,18 @@ export async function openWatchSources(
   // space, another Unicode form or a leading `@`.
   const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
   const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
-  const team = /^linear:(.+)$/.exec(source ?? '')?.[1];
-  const isFile = source !== undefined && team === undefined;
-  const refused = (what: string, next = EXAMPLE): Error => failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);
+  const linearTeam = /^linear:(.+)$/.exec(source ?? '')?.[1];
+  const isFile = source !== undefined && linearTeam === undefined;
+  const configError = (what: string, next = EXAMPLE): Error =>
+    failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);
   if (kind === undefined && source === undefined)
-    throw refused('neither "forge" nor "watch.tickets" says where tickets come from');
-  if (kind === undefined && merge !== false) throw refused('"watch.merge" needs a "forge"');
-  if (people.length === 0 && (kind !== undefined || !isFile)) throw refused('"watch.people" names nobody who may steer work');
+    throw configError('neither "forge" nor "watch.tickets" says where tickets come from');
+  if (kind === undefined && merge !== false) throw configError('"watch.merge" needs a "forge"');
+  if (people.length === 0 && (kind !== undefined || !isFile)) throw configError('"watch.people" names nobody who may steer work');
   if (isFile && isClustered)
-    throw refused('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
+    throw configError('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
   if (isFile && !existsSync(resolve(repository, source)))
-    throw refused(`there is no task file ${source}`, 'correct "watch.tickets"');
+    throw configError(`there is no task file ${source}`, 'correct "watch.tickets"');
   // Agents must not read token files. The sandbox hides a file's whole directory, and `directory` is null if it cannot.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
   if (exposed !== undefined)
@@ -69,10 +70,10 @@ export async function openWatchSources(
   const remote = kind === undefined ? '.' : remoteName!;
   const remoteHead = kind === undefined ? '' : await git('symbolic-ref', '--short', `refs/remotes/${remote}/HEAD`);
   const base = watch.base ?? (remoteHead.slice(remote.length + 1) || (await git('branch', '--show-current')));
-  if (base === '') throw refused('no branch is checked out', 'name one with "watch.base"');
+  if (base === '') throw configError('no branch is checked out', 'name one with "watch.base"');
 
   const forge = kind === undefined ? undefined : await openForge({ kind, remoteUrl, env });
-  const linear = team === undefined ? undefined : await openLinear({ team, label, env });
+  const linear = linearTeam === undefined ? undefined : await openLinear({ team: linearTeam, label, env });
   const clients = [forge, linear].filter((client) => client !== undefined);
   for (const client of clients)
     await client.account().catch((error: unknown) => {
@@ -81,7 +82,7 @@ export async function openWatchSources(
     });
   const doneFile = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
   // The last two segments of the remote's URL, such as `owner/repository`.
-  const path = remoteUrl
+  const repositoryPath = remoteUrl
     .toLowerCase()
     .replace(/(\.git)?\/*$/, '')
     .split(/[/:]/)
@@ -94,10 +95,10 @@ export async function openWatchSources(
     base,
     remote,
     clients,
-    origin: isFile ? source : `the tickets labelled "${label}" on ${team === undefined ? kind : 'linear'}`,
-    name: `watch-${basename(path)
+    origin: isFile ? source : `the tickets labelled "${label}" on ${linearTeam === undefined ? kind : 'linear'}`,
+    name: `watch-${basename(repositoryPath)
       .replaceAll(/[^a-z0-9]+/g, '-')
-      .slice(0, 32)}-${sha256Hex(path).slice(0, 6)}`,
+      .slice(0, 32)}-${sha256Hex(repositoryPath).slice(0, 6)}`,
   };
 }
 

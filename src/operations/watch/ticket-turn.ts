@@ -34,7 +34,7 @@ export class TicketTurn {
   readonly #ctx: AgentContext<TicketState>;
   readonly #id: string;
   #state: TicketState;
-  #about = { title: '', url: '' };
+  #titleAndUrl = { title: '', url: '' };
 
   constructor(service: Service, ctx: AgentContext<TicketState>, id: string) {
     [this.#service, this.#ctx, this.#id, this.#state] = [service, ctx, id, ctx.state];
@@ -43,7 +43,7 @@ export class TicketTurn {
   /** Returns the state to store, or null if the ticket can be forgotten. */
   async run(): Promise<TicketState | null> {
     let observation = await this.#observe();
-    this.#about = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
+    this.#titleAndUrl = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
     // A merged ticket that is still active after `SETTLE_MS` was reopened, and starts again as a new ticket. If Skein failed to
     // close it, it starts again only after `/skein retry`.
     if (this.#state.mergedAt !== null) {
@@ -56,8 +56,8 @@ export class TicketTurn {
     if (!observation.isActive) return this.#stop(observation);
     this.#update({ stoppedAt: null });
     if (observation.pull?.hasConflict === false) this.#state = withHandled(this.#state, { conflictHead: null });
-    for (let now: Observation | null = observation; now !== null;)
-      now = await this.#perform(nextAction(this.#state, now, this.#service), now);
+    for (let current: Observation | null = observation; current !== null;)
+      current = await this.#perform(nextAction(this.#state, current, this.#service), current);
     return this.#state;
   }
 
@@ -78,12 +78,12 @@ export class TicketTurn {
         return observation;
       case 'refuse': {
         const comment = text.refusalComment(action.by, action.chars);
-        await this.#write('comment', () => tracker.comment(this.#id, `long-${shortHash(action.handles)}`, comment));
+        await this.#callService('comment', () => tracker.comment(this.#id, `long-${shortHash(action.handles)}`, comment));
         return observation;
       }
       case 'report': {
         const comment = text.withheldComment(action.withheld);
-        await this.#write('comment', () => tracker.comment(this.#id, `withheld-${shortHash(action.handles)}`, comment));
+        await this.#callService('comment', () => tracker.comment(this.#id, `withheld-${shortHash(action.handles)}`, comment));
         return observation;
       }
       case 'publish': {
@@ -91,9 +91,9 @@ export class TicketTurn {
         const title = handled.description?.title ?? task!.title;
         const body = `${observation.reference}\n\n${verdict!.description}`.trim();
         const draft = { branch: ticketBranch(this.#id), base, title, body, head: verdict!.commit! };
-        const known = this.#state.pull;
-        const pull = await this.#write('publish', async () =>
-          known !== null && (await forge!.read(known.number)).state !== 'open' ? null : forge!.publish(draft),
+        const existingPull = this.#state.pull;
+        const pull = await this.#callService('publish', async () =>
+          existingPull !== null && (await forge!.read(existingPull.number)).state !== 'open' ? null : forge!.publish(draft),
         );
         if (pull === null) return null; // the pull request is no longer open, which the next poll will see
         if (pull instanceof Error) this.#update({ failure: pull.message });
@@ -116,7 +116,7 @@ export class TicketTurn {
     if (task !== undefined) this.#state = withHandled(this.#state, handles);
     const logs: (string | null)[] = [];
     for (const { name } of failed?.slice(0, text.CHECKS_REPORTED_MAX) ?? []) {
-      const log = await this.#write('read log', () => forge!.log(observation.pull!.head, name));
+      const log = await this.#callService('read log', () => forge!.log(observation.pull!.head, name));
       logs.push(log instanceof Error ? null : log);
     }
     const message = failed === undefined ? reply : { text: text.failureText(failed, logs), by: 'CI' };
@@ -139,16 +139,16 @@ export class TicketTurn {
    */
   async #merge(head: string): Promise<void> {
     const { pull, mergeRefusals } = this.#state;
-    const outcome = await this.#write('merge', async () => {
+    const outcome = await this.#callService('merge', async () => {
       // Decide again, because a halt or an outage may have delayed this step for a long time.
-      const now = await observe(this.#service, this.#id, pull!.number);
-      if (now.pull!.state === 'merged') return null;
-      const action = now.isActive ? nextAction(this.#state, now, this.#service) : null;
+      const current = await observe(this.#service, this.#id, pull!.number);
+      if (current.pull!.state === 'merged') return null;
+      const action = current.isActive ? nextAction(this.#state, current, this.#service) : null;
       return action?.is === 'merge' ? this.#service.forge!.merge(pull!.number, head) : '';
     });
     if (outcome === null) return void (await this.#finish());
     const pause = MERGE_PAUSES_MS[mergeRefusals];
-    if (pause !== undefined) this.#remind(pause);
+    if (pause !== undefined) this.#scheduleTurn(pause);
     this.#update({ mergeRefusals: mergeRefusals + 1 });
     if (outcome !== '') await this.#publishStatus({ state: 'in-review', obstacle: '', refusal: errorMessage(outcome) });
   }
@@ -157,13 +157,13 @@ export class TicketTurn {
   async #finish(): Promise<TicketState> {
     await this.#cancelRound();
     await this.#publishStatus({ state: 'merged' });
-    const closed = await this.#write('close ticket', () => this.#service.tracker.complete(this.#id));
+    const closed = await this.#callService('close ticket', () => this.#service.tracker.complete(this.#id));
     await this.#send({ forget: true, deleteBranch: true });
     // If closing failed, the ticket stays open. Record that, so that it is not taken for a new ticket.
     const failure = closed instanceof Error ? `it is merged, but the ticket could not be closed: ${closed.message}` : null;
     if (failure !== null) await this.#publishStatus({ state: 'failed', error: failure });
     this.#state = { ...NEW_TICKET, handled: { remarks: this.#state.handled.remarks ?? [] }, mergedAt: this.#ctx.now, failure };
-    return this.#remind(SETTLE_MS);
+    return this.#scheduleTurn(SETTLE_MS);
   }
 
   /**
@@ -181,7 +181,7 @@ export class TicketTurn {
       await this.#cancelRound();
       await this.#publishStatus({ state: 'stopped' });
       this.#update({ stoppedAt: this.#ctx.now });
-      return this.#remind(KEEP_STOPPED_MS);
+      return this.#scheduleTurn(KEEP_STOPPED_MS);
     }
     if (this.#ctx.now - stoppedAt < KEEP_STOPPED_MS) return this.#state;
     await this.#send({ forget: true });
@@ -215,12 +215,15 @@ export class TicketTurn {
     // The key includes the number of handled comments, so that a question that is repeated after a reply is posted again.
     const key = `${status.state}-${shortHash([comment, statusParts.detail, statusParts.next === '' ? 0 : state.handled.remarks?.length])}`;
     if (key === state.shown) return;
-    this.#update({ shown: key, card: { ...this.#about, state: status.state, summary: statusParts.summary, at: this.#ctx.now } });
+    this.#update({
+      shown: key,
+      card: { ...this.#titleAndUrl, state: status.state, summary: statusParts.summary, at: this.#ctx.now },
+    });
     const writes = status.state === 'ignored' ? [] : [{ key: 'status', markdown: comment }];
     if (statusParts.next !== '') writes.push({ key, markdown: text.requestComment(statusParts) });
     let { detail } = statusParts;
     for (const one of writes) {
-      const written = await this.#write('comment', () => tracker.comment(id, one.key, one.markdown));
+      const written = await this.#callService('comment', () => tracker.comment(id, one.key, one.markdown));
       if (written instanceof Error) detail = `${statusParts.detail}\nThe ticket could not be updated: ${written.message}`.trim();
     }
     const [run, pullRequest] = [state.verdict?.run ?? null, state.pull?.url ?? null];
@@ -247,7 +250,7 @@ export class TicketTurn {
    * Runs a call of the forge or the tracker as a step. If the service refuses, the error is returned instead of thrown, so that
    * it does not undo the rest of the turn.
    */
-  #write<T>(name: string, write: () => Promise<T>): Promise<T | Error> {
+  #callService<T>(name: string, write: () => Promise<T>): Promise<T | Error> {
     const refusal = (error: unknown): Error => {
       if (isRefusal(error)) return new Error(error.message);
       throw error;
@@ -260,7 +263,7 @@ export class TicketTurn {
   }
 
   /** Schedules another turn for this ticket, and returns the current state. */
-  #remind(afterMs: number): TicketState {
+  #scheduleTurn(afterMs: number): TicketState {
     this.#ctx.emit(Remind, { ticket: this.#id, afterMs });
     return this.#state;
   }

@@ -104,8 +104,8 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
     keepOutputs: 1000,
     onOutput: ({ message }) => onStatus?.(message.data as unknown as TicketStatus),
   });
-  const open: FleetDefinition['open'] = async (how) => {
-    const running = await (opening = definition.open(how));
+  const open: FleetDefinition['open'] = async (openOptions) => {
+    const running = await (opening = definition.open(openOptions));
     const stopped = new AbortController();
     void pollUntil(stopped.signal, running, pauseMs());
     return {
@@ -117,9 +117,9 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
   return Object.freeze({ ...definition, open });
 }
 
-/** A poll interval that respects the services' rate limits. `share` is the number of repositories that use the same tokens. */
-export function withinRateLimits(intervalMs: number, clients: readonly ServiceClient[], share: number): () => number {
-  return () => Math.max(intervalMs, ...clients.map((client) => client.minimumIntervalMs() * share));
+/** A poll interval that respects the services' rate limits. `repositoryCount` is the number of repositories that use the same tokens. */
+export function withinRateLimits(intervalMs: number, clients: readonly ServiceClient[], repositoryCount: number): () => number {
+  return () => Math.max(intervalMs, ...clients.map((client) => client.minimumIntervalMs() * repositoryCount));
 }
 
 /**

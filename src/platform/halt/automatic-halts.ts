@@ -44,17 +44,17 @@ export class AutomaticHalts {
   }
 
   #applyRules(observation: Observed, at: number): void {
-    const { register, operator, scope: own } = this.#options;
+    const { register, operator, scope: ownScope } = this.#options;
     const halt = this.#watchdog.observe(observation, at);
     if (halt === null) return;
     const { level, rule, reason } = halt;
     // A suspicious command may mean a stolen key, which affects everything.
-    const scope = halt.scope ?? (observation.kind === 'command' ? 'global' : own);
+    const scope = halt.scope ?? (observation.kind === 'command' ? 'global' : ownScope);
     try {
       const log = register.read();
       if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity))
         return;
-      const by = `rule ${rule} on ${own}`;
+      const by = `rule ${rule} on ${ownScope}`;
       const draft = {
         scope,
         kind: 'halt',
@@ -67,7 +67,7 @@ export class AutomaticHalts {
       } as const;
       const sign = operator().sign;
       // If the record rejects the scope, halt this host's own scope so that the halt is not lost.
-      if (!register.append(draft, sign).ok && scope !== own) register.append({ ...draft, scope: own }, sign);
+      if (!register.append(draft, sign).ok && scope !== ownScope) register.append({ ...draft, scope: ownScope }, sign);
     } catch (error) {
       // Ignore an unusable halt record. A host must keep reading the record to be allowed to work, so all work stops anyway.
       if (!(error instanceof HaltRecordError)) throw error;

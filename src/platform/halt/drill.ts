@@ -41,7 +41,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
 
     const steps: Step[] = [];
     // Runs one step of the drill and records it. The step passes if `act` returns true within `msMax`; null means no deadline.
-    const timed = async (step: string, msMax: number | null, act: () => boolean | Promise<boolean>): Promise<void> => {
+    const runStep = async (step: string, msMax: number | null, act: () => boolean | Promise<boolean>): Promise<void> => {
       const began = performance.now();
       const ok = await act();
       const ms = Math.round(performance.now() - began);
@@ -56,7 +56,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     };
     // Appends a signed order, and returns it or the reason why it was rejected. A resume refers to its halt by `haltedEpoch`.
     // `share` is the percentage of agents that may run at first.
-    const write = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
+    const appendOrder = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
       const level = kind === 'halt' ? 'HALTED' : null;
       const [share, reason] = [kind === 'halt' ? 0 : 10, 'a drill'];
       const draft = { scope, kind, level, names: haltedEpoch, share, by: operator.name, reason, at: Date.now() } as const;
@@ -68,22 +68,22 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       supervisor.exec(['sh', '-c', 'sleep 60 & wait'], { ...options, label: `agent ${n + 1}`, scopes: [`agent/${n + 1}`] }),
     );
     const hasProcessCount = async (count: number): Promise<boolean> => (await supervisor.status()).processes.length === count;
-    await timed(`${AGENTS} agents start`, START_MS_MAX, () => waitUntil(() => hasProcessCount(AGENTS), START_MS_MAX));
-    await timed('halting agent/1 stops only that agent', STOPPED_MS_MAX, async () => {
-      if (typeof write('halt', 'agent/1') === 'string') return false;
+    await runStep(`${AGENTS} agents start`, START_MS_MAX, () => waitUntil(() => hasProcessCount(AGENTS), START_MS_MAX));
+    await runStep('halting agent/1 stops only that agent', STOPPED_MS_MAX, async () => {
+      if (typeof appendOrder('halt', 'agent/1') === 'string') return false;
       return (await running[0]!).ended === 'cancelled' && (await hasProcessCount(AGENTS - 1));
     });
     let epoch = 0;
-    await timed('a halt of all agents is written to disk', DURABLE_MS_MAX, () => {
-      const order = write('halt', 'run/drill');
+    await runStep('a halt of all agents is written to disk', DURABLE_MS_MAX, () => {
+      const order = appendOrder('halt', 'run/drill');
       if (typeof order === 'string') return false;
       epoch = order.epoch;
       return true;
     });
-    await timed('every agent stopped', STOPPED_MS_MAX, async () =>
+    await runStep('every agent stopped', STOPPED_MS_MAX, async () =>
       (await Promise.all(running)).every((ended) => ended.ended === 'cancelled'),
     );
-    await timed('every agent acknowledged by name', STOPPED_MS_MAX, () =>
+    await runStep('every agent acknowledged by name', STOPPED_MS_MAX, () =>
       waitUntil(
         () => register.acknowledged(epoch).some(({ stopped, left }) => stopped.length === AGENTS - 1 && left.length === 0),
         STOPPED_MS_MAX,
@@ -91,7 +91,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     );
     // Checks both places that enforce a halt: the supervisor, and the halt state (`HaltRecords`) that a host consults before each
     // effect.
-    await timed('nothing starts while halted', null, async () => {
+    await runStep('nothing starts while halted', null, async () => {
       const refused = await supervisor.exec(['true'], { ...options, label: 'late' });
       const port = haltPort({ register, clock: { monotonic: () => performance.now() } });
       const records = new HaltRecords();
@@ -104,10 +104,10 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       });
       return refused.ended === 'not-started' && records.refusal(scopes, 'continuing', port.lease(), performance.now()) !== null;
     });
-    await timed('a resume lifts the halt', null, () => typeof write('resume', 'run/drill', epoch) !== 'string');
-    await timed('a repeated resume is rejected', null, () => typeof write('resume', 'run/drill', epoch) === 'string');
+    await runStep('a resume lifts the halt', null, () => typeof appendOrder('resume', 'run/drill', epoch) !== 'string');
+    await runStep('a repeated resume is rejected', null, () => typeof appendOrder('resume', 'run/drill', epoch) === 'string');
     await supervisor.close();
-    await timed('agents run again', START_MS_MAX, async () => {
+    await runStep('agents run again', START_MS_MAX, async () => {
       const next = await startSupervisor();
       cleanups.push(() => next.close());
       return (await next.exec(['true'], { ...options, label: 'after' })).ended === 'exit';

@@ -101,7 +101,7 @@ export class StagedAgents {
   readonly #stages = new Map<number, Stage>();
   readonly #running = { count: 0 };
   /** The epochs of the halts whose resume has failed. Only the first failure writes a new halt. */
-  readonly #halted = new Set<number>();
+  readonly #failedResumes = new Set<number>();
 
   constructor(options: StagedOptions) {
     this.#options = options;
@@ -135,7 +135,7 @@ export class StagedAgents {
     }
     const found = this.#currentStage(allScopes);
     const began = performance.now();
-    const ended = (succeeded: boolean): void => {
+    const onAgentEnded = (succeeded: boolean): void => {
       if (found === null) return;
       // The supervisor may have killed the agent for a halt that this process has not seen yet. That does not count as a failure.
       const isStopped = signal.aborted || this.#options.register.read().inForce(['global', ...allScopes]).length > 0;
@@ -147,10 +147,10 @@ export class StagedAgents {
       if (reportedReason !== '') await onWait('');
       const value = await agent();
       const succeeded = isSuccess(value);
-      if (succeeded !== null) ended(succeeded);
+      if (succeeded !== null) onAgentEnded(succeeded);
       return value;
     } catch (error) {
-      ended(false);
+      onAgentEnded(false);
       throw error;
     } finally {
       for (const each of counts) each.count -= 1;
@@ -177,27 +177,30 @@ export class StagedAgents {
   }
 
   /** Records an agent's outcome, and writes the order for the next stage or a new halt if one is due. */
-  #recordOutcome(names: number, { share, gate }: Stage, isSuccess: boolean, durationMs: number): void {
-    if (this.#halted.has(names)) return;
-    const answer = gate.ended(isSuccess, durationMs);
-    if (answer === 'stay') return;
-    const { register, scope: whole } = this.#options;
-    const id = haltId(names);
+  #recordOutcome(haltedEpoch: number, { share, gate }: Stage, isSuccess: boolean, durationMs: number): void {
+    if (this.#failedResumes.has(haltedEpoch)) return;
+    const stageDecision = gate.ended(isSuccess, durationMs);
+    if (stageDecision === 'stay') return;
+    const { register, scope: ownScope } = this.#options;
+    const id = haltId(haltedEpoch);
     const operator = this.#options.operator();
-    const { scope } = register.read().halt(names)!;
-    const common = { by: `${operator.name} for ${whole}`, at: Date.now(), scope } as const;
-    if (answer === 'next') {
+    const { scope } = register.read().halt(haltedEpoch)!;
+    const common = { by: `${operator.name} for ${ownScope}`, at: Date.now(), scope } as const;
+    if (stageDecision === 'next') {
       const next = share === 10 ? 50 : 100;
       const reason = `${share} % of ${id} went well`;
-      register.append({ ...common, kind: 'stage', level: null, names, share: next, reason }, operator.sign);
+      register.append({ ...common, kind: 'stage', level: null, names: haltedEpoch, share: next, reason }, operator.sign);
     } else {
-      this.#halted.add(names);
+      this.#failedResumes.add(haltedEpoch);
       const what = isSuccess ? 'agents became slow' : 'an agent failed';
       // If the resumed halt was global, halt only `options.scope`: other runs may be healthy, and a global halt is an operator's
       // decision.
-      const narrow = scope === 'global' ? whole : scope;
+      const scopeToHalt = scope === 'global' ? ownScope : scope;
       const reason = `${what} at ${share} % of the resume of ${id}`;
-      register.append({ ...common, scope: narrow, kind: 'halt', level: 'HALTED', names: null, share: 0, reason }, operator.sign);
+      register.append(
+        { ...common, scope: scopeToHalt, kind: 'halt', level: 'HALTED', names: null, share: 0, reason },
+        operator.sign,
+      );
     }
   }
 

@@ -78,13 +78,13 @@ export class Halts {
       const durableMs = performance.now() - began;
       // A process that registers later reads the order before it starts any work, so it need not acknowledge.
       const present = register.present();
-      const account = (): AcknowledgementTally =>
+      const tally = (): AcknowledgementTally =>
         tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive);
-      let { gone, silent, answers } = account();
+      let { gone, silent, answers } = tally();
       while (silent.length > 0 && performance.now() - began < ACKNOWLEDGED_MS_MAX) {
         // oxlint-disable-next-line no-await-in-loop -- one look after another
         await pause(POLL_MS);
-        ({ gone, silent, answers } = account());
+        ({ gone, silent, answers } = tally());
       }
       const acknowledgedMs = silent.length === 0 && answers.length > 0 ? Math.round(performance.now() - began) : null;
       // Processes that acknowledged with work still running, and have died since.
@@ -193,16 +193,16 @@ export class Halts {
   /** The history of one halt: its orders and acknowledgements in chronological order. */
   async explain(id: string): Promise<Outcome<Explanation>> {
     return this.#withRecord(null, async (register) => {
-      const names = haltEpoch(id);
+      const epoch = haltEpoch(id);
       const log = register.read();
-      if (names === null || log.halt(names) === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
+      if (epoch === null || log.halt(epoch) === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
       const line = (at: number, kind: string, who: string, what: string): ExplanationLine => {
         return { entry: null, at, incarnation: 0, commit: 0, kind, who, what };
       };
       const orders = log.orders
-        .filter((order) => order.epoch === names || order.names === names)
-        .map((order) => line(order.at, order.kind, order.by, describeOrder(order, log.endedBy(names) === order.epoch)));
-      const answers = register.acknowledged(names).map(({ at, who, stopped, left }) => {
+        .filter((order) => order.epoch === epoch || order.names === epoch)
+        .map((order) => line(order.at, order.kind, order.by, describeOrder(order, log.endedBy(epoch) === order.epoch)));
+      const answers = register.acknowledged(epoch).map(({ at, who, stopped, left }) => {
         const runs = left.length === 0 ? '' : `, and could not stop ${left.join(', ')}`;
         return line(at, 'acknowledged', who, `stopped ${stopped.length === 0 ? 'nothing' : stopped.join(', ')}${runs}`);
       });
@@ -219,8 +219,8 @@ export class Halts {
 
   /** Confirms a new set of operators, which needs the same quorum as a resume. The state directory's own key can still halt. */
   async setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
-    return this.#withRecord(key, async (register, operator, own) =>
-      changeOperators(register, operator, authority, own.publicKey),
+    return this.#withRecord(key, async (register, operator, directoryKey) =>
+      changeOperators(register, operator, authority, directoryKey.publicKey),
     );
   }
 
@@ -251,9 +251,9 @@ export class Halts {
       // `there` is the halt's id on the followed machine, if it came from that machine. `liftedBy` is null for a permanent halt.
       const { id, scope, level, by, reason, there } = toHaltRow(worst, log);
       const { liftedBy } = HALT_MODES[level];
-      const ends =
+      const liftCommand =
         liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
-      const next = liftedBy === null ? '' : there === undefined ? ends : `${ends}, on the followed machine`;
+      const next = liftedBy === null ? '' : there === undefined ? liftCommand : `${liftCommand}, on the followed machine`;
       const details = [`${id} by ${by}: ${reason === '' ? 'no reason given' : reason}`];
       return { ok: true, value: { kind: 'policy', what: `${displayName(scope)} is ${level}: nothing can start`, details, next } };
     });
@@ -262,21 +262,21 @@ export class Halts {
 
   /**
    * Opens the halt record, calls `act`, and turns record, key and disk-full errors into problems. `operator` signs with the key
-   * file `key`. `own` is the state directory's own key, which is created on first use and signs if `key` is null.
+   * file `key`. `directoryKey` is the state directory's own key, which is created on first use and signs if `key` is null.
    */
   async #withRecord<T>(
     key: string | null,
-    act: (register: HaltRegister, operator: Operator, own: Operator) => Promise<Outcome<T>>,
+    act: (register: HaltRegister, operator: Operator, directoryKey: Operator) => Promise<Outcome<T>>,
   ): Promise<Outcome<T>> {
     let register: HaltRegister | null = null;
     try {
-      const own = openHome(this.#places);
+      const directoryKey = openHome(this.#places);
       if (key !== null && !existsSync(key))
         return refuse('missing', `key file ${key} does not exist`, [], `skein operators key ${key}`);
-      const operator = onBehalfOf(key === null ? own : openOperator(key), this.#person);
-      register = new HaltRegister({ path: this.#places.haltRecord, authority: own.alone });
-      recordPendingHalt(this.#places.haltRecord, register, own);
-      return await act(register, operator, own);
+      const operator = onBehalfOf(key === null ? directoryKey : openOperator(key), this.#person);
+      register = new HaltRegister({ path: this.#places.haltRecord, authority: directoryKey.alone });
+      recordPendingHalt(this.#places.haltRecord, register, directoryKey);
+      return await act(register, operator, directoryKey);
     } catch (error) {
       const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
       if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
@@ -315,13 +315,13 @@ export function tallyAcknowledgements(
   acks: readonly HaltAck[],
   isLive: (process: HaltParticipant['process']) => boolean,
 ): AcknowledgementTally {
-  const asked = present.filter((one) => mustAcknowledge(one, level, scope));
+  const mustAnswer = present.filter((one) => mustAcknowledge(one, level, scope));
   // A run exits soon after it acknowledges. Its answer still counts.
-  const counted = asked.filter((one) => acks.some(({ who }) => who === one.who) || isLive(one.process));
+  const aliveOrAcknowledged = mustAnswer.filter((one) => acks.some(({ who }) => who === one.who) || isLive(one.process));
   return {
-    answers: counted.map(({ who }) => findAnswer(who, acks)),
-    silent: counted.filter(({ who }) => acks.every((ack) => ack.who !== who)),
-    gone: asked.filter((one) => !counted.includes(one)),
+    answers: aliveOrAcknowledged.map(({ who }) => findAnswer(who, acks)),
+    silent: aliveOrAcknowledged.filter(({ who }) => acks.every((ack) => ack.who !== who)),
+    gone: mustAnswer.filter((one) => !aliveOrAcknowledged.includes(one)),
   };
 }
 
@@ -342,22 +342,22 @@ function withHostName(answer: HaltAnswer, present: readonly HaltParticipant[]): 
  * known as network peers from the acknowledgements of the local hosts.
  */
 function unreachedPeers(scope: string, present: readonly HaltParticipant[], acks: readonly HaltAck[]): readonly string[] {
-  const here = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
-  for (const followed of acks.flatMap((ack) => ack.scopes ?? [])) here.add(followed);
+  const reachedScopes = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
+  for (const followed of acks.flatMap((ack) => ack.scopes ?? [])) reachedScopes.add(followed);
   const peers = new Set(acks.flatMap((ack) => ack.peers ?? []));
-  return [...peers].filter((peer) => !here.has(peer) && mayBeAffectedByHalt(withAncestors([peer]), scope)).toSorted();
+  return [...peers].filter((peer) => !reachedScopes.has(peer) && mayBeAffectedByHalt(withAncestors([peer]), scope)).toSorted();
 }
 
 /** The number of live hosts and supervisors that have missed the deadline for acknowledging an active halt. */
 export function countSilentHosts(register: HaltRegister, now: number): number {
   const silent = new Set<string>();
-  const old = register
+  const overdueHalts = register
     .read()
     .inForce(null)
     .filter(({ order }) => now - order.at > ACKNOWLEDGED_MS_MAX);
-  if (old.length === 0) return 0;
+  if (overdueHalts.length === 0) return 0;
   const present = register.present();
-  for (const { order, level } of old) {
+  for (const { order, level } of overdueHalts) {
     const { scope, epoch } = order;
     for (const one of tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive).silent)
       silent.add(one.who);
@@ -365,12 +365,12 @@ export function countSilentHosts(register: HaltRegister, now: number): number {
   return silent.size;
 }
 
-function describeOrder({ kind, level, scope, share, reason }: HaltOrder, ends: boolean): string {
+function describeOrder({ kind, level, scope, share, reason }: HaltOrder, liftsHalt: boolean): string {
   const why = reason === '' ? '' : `: ${reason}`;
   if (kind === 'halt') return `${level} ${displayName(scope)}${why}`;
   if (kind === 'stage') return `${share} % of agents may run${why}`;
-  const over = share === 100 ? 'lifted' : `lifted, ${share} % of agents resume first`;
-  return `${ends ? over : 'resume confirmed, waiting for other operators'}${why}`;
+  const liftedText = share === 100 ? 'lifted' : `lifted, ${share} % of agents resume first`;
+  return `${liftsHalt ? liftedText : 'resume confirmed, waiting for other operators'}${why}`;
 }
 
 /**

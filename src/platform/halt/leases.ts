@@ -89,15 +89,22 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
   };
   const answerTo = haltAnswers(register);
   // Builds this machine's acknowledgement of a halt, with the scopes of what runs here. Null means that it is not ready yet.
-  const halted = (epoch: number): HaltResult | null => {
+  const acknowledgementFor = (epoch: number): HaltResult | null => {
     const answer = answerTo(epoch);
     if (answer === null) return null;
     const live = register.present().filter(({ process }) => isAlive(process));
     return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
   };
-  const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
+  const follow = {
+    register,
+    operator: own,
+    clockBound: clockBoundMs,
+    who: `machine ${hostname()} ${home}`,
+    halted: acknowledgementFor,
+    onLease,
+  };
   // Reports an expired lease even if the connection stays open.
-  const watching = setInterval(
+  const expiryTimer = setInterval(
     () => lastReported === null && performance.now() - lastLeaseAt >= LEASE_LIFE && report(why),
     RECONNECT_MS,
   );
@@ -121,7 +128,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
       failures += 1;
     }
   } finally {
-    clearInterval(watching);
+    clearInterval(expiryTimer);
     register.close();
   }
 }
@@ -168,8 +175,16 @@ export function endFollowing(home: string, key: string | null): { readonly refus
   const { register, own } = openHalts(home);
   try {
     const operator = key === null ? own : openOperator(key);
-    const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '', at: Date.now() } as const;
-    const appended = register.append({ ...plain, kind: 'follow' }, operator.sign);
+    const commonFields = {
+      scope: 'global',
+      level: null,
+      names: null,
+      share: 0,
+      by: operator.name,
+      reason: '',
+      at: Date.now(),
+    } as const;
+    const appended = register.append({ ...commonFields, kind: 'follow' }, operator.sign);
     return { refusal: appended.ok ? null : appended.refusal, over: register.read().followed === null };
   } finally {
     register.close();

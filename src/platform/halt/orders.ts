@@ -33,18 +33,18 @@ export function onBehalfOf(operator: Operator, person: string | undefined): Oper
 
 /** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
 export function resumeHalt(record: OrderRecord, operator: Operator, id: string, reason: string): Outcome<ResumeReport> {
-  const names = haltEpoch(id);
-  if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST_COMMAND);
-  const halt = record.read().halt(names);
+  const haltedEpoch = haltEpoch(id);
+  if (haltedEpoch === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST_COMMAND);
+  const halt = record.read().halt(haltedEpoch);
   if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
   const { scope, level } = halt;
   const at = Date.now();
   const share = HALT_MODES[level!].liftedBy === 'thaw' ? 100 : RESUME_STAGES[0]!;
-  const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
+  const draft = { scope, kind: 'resume', level: null, names: haltedEpoch, share, by: operator.name, reason, at } as const;
   const resumers = record.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
   // Whoever ordered a freeze may lift it, even without a role that can resume.
-  const isOwnPause = HALT_MODES[level!].liftedBy === 'thaw' && halt.by === operator.name;
-  if (!isOwnPause && signerRoles(resumers, operator.publicKey).length === 0) {
+  const isOwnFreeze = HALT_MODES[level!].liftedBy === 'thaw' && halt.by === operator.name;
+  if (!isOwnFreeze && signerRoles(resumers, operator.publicKey).length === 0) {
     const who = [...new Set(resumers.map(({ role }) => role))].join(', ');
     const what = `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`;
     return refuse('refused', what, [], `skein resume ${id} --key FILE`);
@@ -52,11 +52,13 @@ export function resumeHalt(record: OrderRecord, operator: Operator, id: string, 
   const appended = record.append(draft, operator.sign);
   if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
   const log = record.read();
-  const { roles: confirmed, needs, until } = log.confirmed(names, at);
-  const still = log.inForce(scope === 'global' ? null : ['global', scope]).filter(({ order }) => order.epoch !== names);
-  const over = log.endedBy(names) !== null;
-  const rows = still.map((one) => toHaltRow(one, log));
-  return { ok: true, value: { id, scope, over, confirmed, needs, until: over ? null : until, share, still: rows } };
+  const { roles: confirmed, needs, until } = log.confirmed(haltedEpoch, at);
+  const otherHalts = log
+    .inForce(scope === 'global' ? null : ['global', scope])
+    .filter(({ order }) => order.epoch !== haltedEpoch);
+  const isLifted = log.endedBy(haltedEpoch) !== null;
+  const rows = otherHalts.map((one) => toHaltRow(one, log));
+  return { ok: true, value: { id, scope, over: isLifted, confirmed, needs, until: isLifted ? null : until, share, still: rows } };
 }
 
 /** Returns the freezes that a thaw of `scope` would lift, or a problem if there are none. */
@@ -73,21 +75,21 @@ export function findFreezes(rows: readonly HaltRow[], scope: string): Outcome<re
   );
 }
 
-/** Confirms a new set of operators. The public key `mayHalt` keeps the right to halt even if it is not in the set. */
+/** Confirms a new set of operators. The public key `haltOnlyKey` keeps the right to halt even if it is not in the set. */
 export function changeOperators(
   record: OrderRecord,
   operator: Operator,
   { signers, resumeNeeds }: HaltAuthority,
-  mayHalt: string,
+  haltOnlyKey: string,
 ): Outcome<OperatorsReport> {
-  const isKnown = signers.some(({ publicKey }) => publicKey === mayHalt);
-  const authority = { signers: isKnown ? signers : [...signers, { role: HALTS_ONLY, publicKey: mayHalt }], resumeNeeds };
+  const isKnown = signers.some(({ publicKey }) => publicKey === haltOnlyKey);
+  const authority = { signers: isKnown ? signers : [...signers, { role: HALTS_ONLY, publicKey: haltOnlyKey }], resumeNeeds };
   const problem = signers.some(({ publicKey }) => publicKey === ANY_KEY)
     ? 'a public key cannot be all zeros'
     : authorityProblem(authority);
   if (problem !== null) return refuse('usage', problem, [], 'skein operators set risk=<key> compliance=<key> --needs 2');
-  const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
-  const appended = record.append({ ...plain, kind: 'operators', at: Date.now(), authority }, operator.sign);
+  const commonFields = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
+  const appended = record.append({ ...commonFields, kind: 'operators', at: Date.now(), authority }, operator.sign);
   if (!appended.ok) return refuse('refused', appended.refusal.detail, [], 'skein operators');
   return { ok: true, value: buildOperatorsReport(record.read(), operator, authority) };
 }

@@ -29,8 +29,8 @@ export const PENDING_ROW: HaltRow = {
   confirmed: [],
 };
 
-/** Stops everything without writing an order. `failed` is the reason why the order could not be written. */
-export async function haltWithoutRecord(path: string, failed: Problem): Promise<Outcome<HaltReport>> {
+/** Stops everything without writing an order. `recordProblem` is the reason why the order could not be written. */
+export async function haltWithoutRecord(path: string, recordProblem: Problem): Promise<Outcome<HaltReport>> {
   const began = performance.now();
   const present = registeredProcesses(path);
   const isMarked = markHaltPending(path);
@@ -40,8 +40,9 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
   const runs = live().filter(({ record }) => record !== null);
   // If the marker was written, every process notices it and stops within `LEASE_LIFE`, so wait that long. If even the marker
   // could not be written, kill the runs, which can be resumed later, and stop the other hosts over their command sockets.
-  const mayAct = (): boolean => (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
-  if (isMarked) while (mayAct()) await setTimeout(POLL_MS);
+  const mayStillBeRunning = (): boolean =>
+    (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
+  if (isMarked) while (mayStillBeRunning()) await setTimeout(POLL_MS);
   else for (const { process: host } of runs) kill(host.pid);
   const stopped = isMarked ? [] : await stopHosts(dirname(path));
   // Kill the programs that the supervisors started, and count them for the report.
@@ -54,7 +55,7 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
     const { at: _at, confirmed: _confirmed, ...row } = PENDING_ROW;
     const value = {
       ...row,
-      reason: failed.what,
+      reason: recordProblem.what,
       durableMs,
       acknowledgedMs: null,
       answers: [],
@@ -76,7 +77,7 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
         : [],
     ),
   ];
-  return refuse('missing', `the halt did not take effect: ${failed.what}`, details, failed.next);
+  return refuse('missing', `the halt did not take effect: ${recordProblem.what}`, details, recordProblem.next);
 }
 
 /**

@@ -119,23 +119,23 @@ export async function activatePolicy(
   // Replay recorded decisions against the new set, to count those that would change. Running hosts keep adding decisions, so the
   // proposal stores how many there were (`decided`). Both reviewers then replay the same ones, and their evidence matches.
   const decided = proposal?.previous === previous ? proposal.decided : files.decided;
-  const shadow = shadowPolicy(loaded, files, REPLAYED_MAX, decided);
+  const replay = shadowPolicy(loaded, files, REPLAYED_MAX, decided);
   const evidence: Evidence = {
     policies: tested.policies,
     requestsCompared: compared,
     cases: tested.cases,
     coverage: tested.coverage,
-    decisionsReplayed: shadow.replayed,
-    decisionsChanged: shadow.changed,
+    decisionsReplayed: replay.replayed,
+    decisionsChanged: replay.changed,
     contractsChanged: contracts.length,
     messagesExchanged: exchanged.messages,
   };
   // An earlier signature counts only if it covers the same previous set and the same evidence.
-  const same =
+  const isSameProposal =
     proposal !== null && proposal.previous === previous && JSON.stringify(proposal.evidence) === JSON.stringify(evidence);
   const change = { kind: 'activate', policy: set.hash, previous, evidence } as const;
-  const own = signer.value(change);
-  const signatures = [...(same ? proposal.signatures : []).filter(({ key }) => key !== own.key), own];
+  const ownSignature = signer.value(change);
+  const signatures = [...(isSameProposal ? proposal.signatures : []).filter(({ key }) => key !== ownSignature.key), ownSignature];
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
   files.putSet(set.hash, loaded.stored);
   if (storedReviewers(files, set.hash) === null)

@@ -52,11 +52,11 @@ export interface GrantOptions {
 }
 
 export function grantCapability({ key, to, terms, from, authorities, now }: GrantOptions): Outcome<CapabilityFile> {
-  const own = readReviewerKey(key);
-  if (typeof own === 'string') return refuse('missing', own, [], 'openssl genpkey -algorithm ed25519 -out key.pem');
+  const signingKey = readReviewerKey(key);
+  if (typeof signingKey === 'string') return refuse('missing', signingKey, [], 'openssl genpkey -algorithm ed25519 -out key.pem');
   const holder = /^[0-9a-f]{64}$/.test(to) ? to : readPublicKey(to);
   if (holder === null) return refuse('missing', `${to} is not an Ed25519 public key`, [], 'openssl pkey -in key.pem -pubout');
-  const chain = delegate(from?.chain ?? [], { ...terms, holder }, (bytes) => fromHex(own.sign(bytes))!);
+  const chain = delegate(from?.chain ?? [], { ...terms, holder }, (bytes) => fromHex(signingKey.sign(bytes))!);
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (checked.ok) return { ok: true, value: { schema: 'skein.capability.v1', chain } };
   const next =
@@ -77,14 +77,14 @@ export function acceptCapability(
     now,
   }: { readonly key: string; readonly principal: string } & Pick<GrantOptions, 'authorities' | 'now'>,
 ): Outcome<Capability> {
-  const own = readReviewerKey(key);
-  if (typeof own === 'string') return refuse('missing', own, [], 'pass the private key of the capability holder');
+  const signingKey = readReviewerKey(key);
+  if (typeof signingKey === 'string') return refuse('missing', signingKey, [], 'pass the private key of the capability holder');
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (!checked.ok) return refuse('policy', `the capability is invalid: ${checked.problem}`, [], 'ask for a new one');
   const { capability } = checked;
-  if (capability.holder !== own.publicKey)
+  if (capability.holder !== signingKey.publicKey)
     return refuse('policy', 'the capability was granted to another key', [], 'use the key of its holder');
-  const signature = own.sign(acceptanceStatement(capability.id, principal));
+  const signature = signingKey.sign(acceptanceStatement(capability.id, principal));
   files.putCapability(capability.id, { chain, principal, signature } satisfies Accepted);
   return { ok: true, value: capability };
 }
@@ -97,7 +97,7 @@ export function acceptedCapabilities(
   files: PolicyFiles,
   authorities: readonly Reviewer[],
 ): (principal: string) => readonly Capability[] {
-  const held = new Map<string, Capability[]>();
+  const byPrincipal = new Map<string, Capability[]>();
   for (const { chain, principal, signature } of files.capabilities() as readonly Accepted[]) {
     const checked = verifyCapability(chain, reviewerPublicKeys(authorities), 0, PRIMITIVES);
     if (!checked.ok) continue;
@@ -110,9 +110,9 @@ export function acceptedCapabilities(
       )
     )
       continue;
-    held.set(principal, [...(held.get(principal) ?? []), capability]);
+    byPrincipal.set(principal, [...(byPrincipal.get(principal) ?? []), capability]);
   }
-  return (principal) => held.get(principal) ?? NONE;
+  return (principal) => byPrincipal.get(principal) ?? NONE;
 }
 
 const NONE: readonly Capability[] = [];

@@ -26,56 +26,60 @@ interface ComparedPolicy {
 
 /** Returns a description of the first request on which the two disagree, or null if they always agree. */
 export function compareWithEngine({ set, cedar, schema, entities }: ComparedPolicy, requests: number): string | null {
-  const draw = randomRequests(
+  const nextRequest = randomRequests(
     schema,
     cedar.map((each) => each.json),
     entities as readonly unknown[],
     seededRandom(set.hash),
   );
-  if (draw === null) return 'the schema has no action that applies to anything';
+  if (nextRequest === null) return 'the schema has no action that applies to anything';
   // Evaluate permits and forbids separately. Cedar does not report a permit that a forbid overrides, which would hide
   // differences.
-  const sides = ['permit', 'forbid'].map((effect) => {
+  const policiesByEffect = ['permit', 'forbid'].map((effect) => {
     const ids = new Set(set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id));
     return cedar.filter(({ id }) => ids.has(id));
   });
   // `reference` returns a function that evaluates a request with the Cedar engine.
-  const withSchema = sides.map((side) => cedarEngine().reference(side, schema));
-  const withoutSchema = sides.map((side) => cedarEngine().reference(side));
+  const withSchema = policiesByEffect.map((side) => cedarEngine().reference(side, schema));
+  const withoutSchema = policiesByEffect.map((side) => cedarEngine().reference(side));
   const actions = set.index.actions.list().map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
-  const listed = set.entities.list();
-  const untyped = new EntityStore(listed, set.index.actions);
+  const setEntities = set.entities.list();
+  const untyped = new EntityStore(setEntities, set.index.actions);
   for (let i = 0; i < requests; i++) {
-    const request = draw();
-    const own = readEntities(request.entities);
+    const request = nextRequest();
+    const requestOwnEntities = readEntities(request.entities);
     const context = readRecord(request.context);
     const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
-    if (!own.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
+    if (!requestOwnEntities.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
       return `a request generated from the schema cannot be read: ${JSON.stringify(request)}`;
     // A random request brings its own entities, which replace the set's entities with the same id.
-    const replaced = new Set(own.value.map(({ ref }) => ref.key));
-    const all = [...request.entities, ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(listed[at]!.ref.key))];
-    let answers = withSchema.map((reference) => reference({ ...request, entities: all }));
+    const replaced = new Set(requestOwnEntities.value.map(({ ref }) => ref.key));
+    const allEntities = [
+      ...request.entities,
+      ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(setEntities[at]!.ref.key)),
+    ];
+    let answers = withSchema.map((reference) => reference({ ...request, entities: allEntities }));
     // With a schema, Cedar rejects requests that Skein only warns about, such as one with an undeclared attribute. In that case
     // both Cedar and the compiled set evaluate the request without the schema.
     const isTyped = answers.every((each) => each.ok);
-    if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...all, ...actions] }));
+    if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...allEntities, ...actions] }));
     const refused = answers.find((each) => !each.ok);
     if (refused?.ok === false) return `the Cedar engine rejects a request generated from the schema: ${refused.message}`;
-    const ours = decide(set.index, {
+    const compiledResult = decide(set.index, {
       principal: principal.value,
       action: action.value,
       resource: resource.value,
       context: isTyped ? typedRecord(context.value, set.types.contexts.get(action.value.key) ?? null) : context.value,
-      entities: isTyped ? requestEntities(set, own.value) : new EntityStore(own.value, untyped),
+      entities: isTyped ? requestEntities(set, requestOwnEntities.value) : new EntityStore(requestOwnEntities.value, untyped),
     });
-    const theirs = answers.flatMap((each) => (each.ok ? [each] : []));
-    const left = describe(ours.held, ours.errors);
-    const right = describe(
-      theirs.flatMap((each) => each.reasons),
-      theirs.flatMap((each) => each.errors),
+    const cedarResults = answers.flatMap((each) => (each.ok ? [each] : []));
+    const compiledSummary = describe(compiledResult.held, compiledResult.errors);
+    const cedarSummary = describe(
+      cedarResults.flatMap((each) => each.reasons),
+      cedarResults.flatMap((each) => each.errors),
     );
-    if (left !== right) return `compiled: matched ${left}; Cedar: matched ${right}; ${JSON.stringify(request)}`;
+    if (compiledSummary !== cedarSummary)
+      return `compiled: matched ${compiledSummary}; Cedar: matched ${cedarSummary}; ${JSON.stringify(request)}`;
   }
   return null;
 }

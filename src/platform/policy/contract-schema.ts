@@ -57,22 +57,23 @@ interface Alternative {
 /** Flattens references and unions, so that each result has at most one `type`. */
 function alternatives(schema: Schema | undefined, root: Schema, depth: number): readonly Alternative[] {
   if (typeof schema !== 'object' || schema === null || depth > DEPTH_MAX) return [{ schema: {}, root }];
-  const each = (all: readonly (Schema | undefined)[]): Alternative[] => all.flatMap((one) => alternatives(one, root, depth + 1));
-  if (schema.$ref !== undefined) return each([resolve(root, schema.$ref)]);
-  if (Array.isArray(schema.type)) return each((schema.type as string[]).map((type) => ({ ...schema, type })));
+  const flattenAll = (all: readonly (Schema | undefined)[]): Alternative[] =>
+    all.flatMap((one) => alternatives(one, root, depth + 1));
+  if (schema.$ref !== undefined) return flattenAll([resolve(root, schema.$ref)]);
+  if (Array.isArray(schema.type)) return flattenAll((schema.type as string[]).map((type) => ({ ...schema, type })));
   if (schema.type !== undefined) return [{ schema, root }];
   const union = schema.anyOf ?? schema.oneOf;
-  if (union !== undefined) return each(union);
-  if (schema.allOf !== undefined) return [{ schema: intersection(schema.allOf.map((one) => each([one]))), root }];
+  if (union !== undefined) return flattenAll(union);
+  if (schema.allOf !== undefined) return [{ schema: intersection(schema.allOf.map((one) => flattenAll([one]))), root }];
   const values = schema.enum ?? ('const' in schema ? [schema.const] : undefined);
   return values?.map((value) => ({ schema: { type: jsonType(value) }, root })) ?? [{ schema, root }];
 }
 
 /** Merges the parts of an `allOf`. Parts that are unions or have no type are ignored. */
 function intersection(parts: readonly (readonly Alternative[])[]): Schema {
-  const certain = parts.flatMap((part) => (part.length === 1 && part[0]!.schema.type !== undefined ? [part[0]!.schema] : []));
-  const properties = Object.fromEntries(certain.flatMap((one) => Object.entries(one.properties ?? {})));
-  return { ...certain[0], properties, required: certain.flatMap(({ required = [] }) => required) };
+  const typedParts = parts.flatMap((part) => (part.length === 1 && part[0]!.schema.type !== undefined ? [part[0]!.schema] : []));
+  const properties = Object.fromEntries(typedParts.flatMap((one) => Object.entries(one.properties ?? {})));
+  return { ...typedParts[0], properties, required: typedParts.flatMap(({ required = [] }) => required) };
 }
 
 function resolve(root: Schema, pointer: string): Schema | undefined {

@@ -46,13 +46,19 @@ export function testPolicy({ set, cases }: LoadedPolicy): TestReport {
   const gate = createGate({ set });
   const matched = new Set<string>();
   const failed = cases.flatMap(({ file, name, action, expect, reason }) => {
-    const full = gate.explain(action);
-    for (const each of full.held) matched.add(each);
-    const got = formatVerdict(full);
-    if (full.decision.verdict === expect && (reason === null || reason === full.decision.reason)) return [];
-    const errors = full.errors.map((each) => `${each.policy}: ${each.message}`);
+    const explanation = gate.explain(action);
+    for (const each of explanation.held) matched.add(each);
+    const got = formatVerdict(explanation);
+    if (explanation.decision.verdict === expect && (reason === null || reason === explanation.decision.reason)) return [];
+    const errors = explanation.errors.map((each) => `${each.policy}: ${each.message}`);
     return [
-      { file, name, expected: reason === null ? expect : `${expect} ${reason}`, got, policies: [...full.policies, ...errors] },
+      {
+        file,
+        name,
+        expected: reason === null ? expect : `${expect} ${reason}`,
+        got,
+        policies: [...explanation.policies, ...errors],
+      },
     ];
   });
   const ids = set.index.policies.map((each) => each.id);
@@ -80,10 +86,12 @@ export function shadowPolicy({ set }: LoadedPolicy, files: PolicyFiles, max: num
   // because the review may not have been overdue when the decision was made.
   const gate = createGate({ set, overdue: 'say', granted: ({ id }) => allowedByHostRules.has(id) });
   const differences = recorded.flatMap(({ action, verdict, reason }) => {
-    const full = gate.explain(action);
-    if (full.decision.verdict === verdict) return [];
+    const explanation = gate.explain(action);
+    if (explanation.decision.verdict === verdict) return [];
     const { id, name, principal } = action;
-    return [{ id, name, principal, before: `${verdict} ${reason}`, after: formatVerdict(full), policies: full.policies }];
+    return [
+      { id, name, principal, before: `${verdict} ${reason}`, after: formatVerdict(explanation), policies: explanation.policies },
+    ];
   });
   return { replayed: recorded.length, changed: differences.length, differences: differences.slice(0, SHOWN_MAX) };
 }

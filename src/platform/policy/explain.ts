@@ -53,11 +53,11 @@ export async function explainCases(
   const state = policyState(files);
   if (!state.ok) return state;
   const { active } = state.value;
-  const asked = policy !== null && storedSet(files, policy) !== null ? policy : active;
-  const loaded = asked === null ? await loadPolicy(folder, now) : null;
+  const setHash = policy !== null && storedSet(files, policy) !== null ? policy : active;
+  const loaded = setHash === null ? await loadPolicy(folder, now) : null;
   if (loaded?.ok === false) return loaded;
-  const set = asked === null ? loaded!.value.set : openStored(files, asked)!;
-  const stored = asked === null ? loaded!.value.stored : files.set(asked);
+  const set = setHash === null ? loaded!.value.set : openStored(files, setHash)!;
+  const stored = setHash === null ? loaded!.value.stored : files.set(setHash);
   const texts = new Map((stored as { readonly policies: readonly CedarPolicy[] }).policies.map(({ id, text }) => [id, text]));
   const gate = createGate({ set, capabilities: acceptedCapabilities(files, set.reviewers) });
   const decisions = cases.map(({ name, action }) => {
@@ -65,5 +65,5 @@ export async function explainCases(
     const quoted = policies.map((id) => ({ id, text: texts.get(id) ?? '' }));
     return { name, verdict: decision.verdict, reason: decision.reason, policies: quoted, errors, trims, halt };
   });
-  return { ok: true, value: { policy: set.hash, inForce: asked !== null && asked === active, decisions } };
+  return { ok: true, value: { policy: set.hash, inForce: setHash !== null && setHash === active, decisions } };
 }

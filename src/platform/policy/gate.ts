@@ -42,12 +42,12 @@ function recordingGate(
   files: PolicyFiles,
   set: PolicySet,
   granted?: (action: Action) => boolean,
-  breached?: BreachHandler,
+  onLimitExceeded?: BreachHandler,
 ): PolicyGate {
   const onDecision = (action: Action, { decision, policies, halt }: PolicyDecision): void => {
     files.recordDecision({ action, verdict: decision.verdict, reason: decision.reason, policies, policy: decision.policy });
     const detail = `${action.name} was beyond ${policies.join(', ')}`;
-    if (halt) breached?.({ kind: 'breach', breach: 'limit', scope: null, source: action.principal, detail });
+    if (halt) onLimitExceeded?.({ kind: 'breach', breach: 'limit', scope: null, source: action.principal, detail });
   };
   const capabilities = acceptedCapabilities(files, set.reviewers);
   return createGate({ set, onDecision, capabilities, ...(granted === undefined ? {} : { granted }) });
@@ -61,7 +61,7 @@ export function openActiveGate(
   files: PolicyFiles,
   ownWork: Gate,
   usedContracts: () => readonly Contract[],
-  breached?: BreachHandler,
+  onLimitExceeded?: BreachHandler,
 ): Outcome<Gate> {
   const opened = openSet(files);
   if (!opened.ok) return opened;
@@ -72,7 +72,7 @@ export function openActiveGate(
     const next = 'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
     return refuse('policy', 'this host uses contracts that two reviewers have not signed', details, next);
   }
-  return { ok: true, value: new ActiveGate(files, ownWork, opened.value, breached) };
+  return { ok: true, value: new ActiveGate(files, ownWork, opened.value, onLimitExceeded) };
 }
 
 const REFRESH_MS = 100; // the longest delay before a host sees a new active policy
@@ -80,13 +80,13 @@ const REFRESH_MS = 100; // the longest delay before a host sees a new active pol
 class ActiveGate implements SelectiveGate {
   readonly #files: PolicyFiles;
   readonly #ownWork: Gate;
-  readonly #breached: BreachHandler | undefined;
+  readonly #onLimitExceeded: BreachHandler | undefined;
   #gate: SelectiveGate;
   #version: string;
   #checkedAt = performance.now();
 
-  constructor(files: PolicyFiles, ownWork: Gate, set: PolicySet | null, breached?: BreachHandler) {
-    this.#breached = breached;
+  constructor(files: PolicyFiles, ownWork: Gate, set: PolicySet | null, onLimitExceeded?: BreachHandler) {
+    this.#onLimitExceeded = onLimitExceeded;
     this.#files = files;
     this.#ownWork = ownWork;
     this.#version = policyVersion(files.home);
@@ -109,10 +109,10 @@ class ActiveGate implements SelectiveGate {
     return this.#current(REFRESH_MS).appliesTo(action);
   }
 
-  /** The gate of the active set. Checks the policy ledger for changes if the last check is at least `age` ms old. */
-  #current(age: number): SelectiveGate {
+  /** The gate of the active set. Checks the policy ledger for changes if the last check is at least `maxAgeMs` ms old. */
+  #current(maxAgeMs: number): SelectiveGate {
     const now = performance.now();
-    if (now - this.#checkedAt < age) return this.#gate;
+    if (now - this.#checkedAt < maxAgeMs) return this.#gate;
     this.#checkedAt = now;
     const version = policyVersion(this.#files.home);
     if (version === this.#version) return this.#gate;
@@ -123,7 +123,7 @@ class ActiveGate implements SelectiveGate {
 
   #gateFor(set: PolicySet | null): SelectiveGate {
     const granted = (action: Action): boolean => this.#ownWork.decide(action).verdict === 'allow';
-    return set === null ? this.#gateWithoutPolicy() : recordingGate(this.#files, set, granted, this.#breached);
+    return set === null ? this.#gateWithoutPolicy() : recordingGate(this.#files, set, granted, this.#onLimitExceeded);
   }
 
   /**

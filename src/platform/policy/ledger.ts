@@ -55,11 +55,11 @@ export function readPolicyLedger(home: string): readonly PolicyEntry[] {
 }
 
 /**
- * Durably appends a record if the ledger still has `after` entries. Returns false, and writes nothing, if another change came
+ * Durably appends a record if the ledger still has `expectedLength` entries. Returns false, and writes nothing, if another change came
  * first.
  */
-export function appendPolicy(home: string, record: ActivationRecord, after: number): Promise<boolean> {
+export function appendPolicy(home: string, record: ActivationRecord, expectedLength: number): Promise<boolean> {
   const witness = { path: witnessPath(home), name: POLICY_LEDGER };
   const options: SqliteStoreOptions = { path: policyStore(home), realm: POLICY_LEDGER, host: HOST, witness };
-  return commitOnce(options, [], { ...record } as unknown as Json, () => readPolicyLedger(home).length === after);
+  return commitOnce(options, [], { ...record } as unknown as Json, () => readPolicyLedger(home).length === expectedLength);
 }

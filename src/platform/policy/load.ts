@@ -47,21 +47,21 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   if (!read.ok) return refuse('missing', `cannot load policies from ${folder}`, read.problems, 'skein policy --help');
   const {
     cedar: policySource,
-    schema: types,
-    packs: tomls,
+    schema: schemaSource,
+    packs: packFiles,
     entities,
     reviewers: reviewersJson,
-    cases: files,
+    cases: caseFiles,
     contracts: contractFiles,
   } = read.sources;
   const problems: string[] = [];
-  const packs = tomls.flatMap(({ file, toml }): readonly GuardrailPack[] => {
+  const packs = packFiles.flatMap(({ file, toml }): readonly GuardrailPack[] => {
     const pack = readPack(toml);
     if (pack.ok) return [pack.pack];
     problems.push(...pack.problems.map((each) => `${file}: ${each}`));
     return [];
   });
-  const cases = readCases(files, now);
+  const cases = readCases(caseFiles, now);
   if (!cases.ok) problems.push(...cases.problems.map((each) => `tests/${each}`));
   const contracts = contractFiles.flatMap(({ file, json }): readonly Contract[] => {
     const one = readContract(json);
@@ -72,23 +72,25 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   if (reviewers?.ok === false) problems.push(`reviewers.json: ${reviewers.problem}`);
   const engine = cedarEngine();
   const parsed = engine.parse(`${policySource.text}\n${guardrailPolicies(packs)}`);
-  const schemaRead = engine.schemaJson(types.text);
+  const schemaRead = engine.schemaJson(schemaSource.text);
   if (!parsed.ok)
     problems.push(
       ...parsed.problems.map(({ policy, message, line }) => `${line === null ? policy : policySource.at(line)}: ${message}`),
     );
   if (!schemaRead.ok)
-    problems.push(...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : types.at(line)}: ${message}`));
+    problems.push(
+      ...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : schemaSource.at(line)}: ${message}`),
+    );
   if (!parsed.ok || !schemaRead.ok || !cases.ok) return invalidPolicySet(folder, problems);
-  problems.push(...engine.validate(parsed.policies, types.text).map(({ policy, message }) => `${policy}: ${message}`));
+  problems.push(...engine.validate(parsed.policies, schemaSource.text).map(({ policy, message }) => `${policy}: ${message}`));
   problems.push(...misplacedApprovals(parsed.policies));
   const reviewerList = reviewers?.ok === true ? reviewers.reviewers : [];
   const { policies } = parsed;
-  const made = makePolicySet({ policies, schema: schemaRead.json, packs, entities, reviewers: reviewerList, contracts });
-  if (!made.ok) problems.push(...made.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
-  else problems.push(...entityTypeErrors(made.set).map((error) => `entities.json: ${error}`));
+  const compiled = makePolicySet({ policies, schema: schemaRead.json, packs, entities, reviewers: reviewerList, contracts });
+  if (!compiled.ok) problems.push(...compiled.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  else problems.push(...entityTypeErrors(compiled.set).map((error) => `entities.json: ${error}`));
   problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
-  if (problems.length > 0 || !made.ok) return invalidPolicySet(folder, problems);
+  if (problems.length > 0 || !compiled.ok) return invalidPolicySet(folder, problems);
   const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
   for (const name of read.sources.empty) notes.push(`${name} has no rule, so it permits and forbids nothing`);
   for (const { message } of engine.checkEntities(entities, schemaRead.json))
@@ -96,12 +98,20 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   const stored = {
     policies: parsed.policies,
     schema: schemaRead.json,
-    packs: tomls.map(({ toml }) => toml),
+    packs: packFiles.map(({ toml }) => toml),
     entities,
     reviewers: reviewerList,
     contracts: contracts.map(contractDocument),
   };
-  const value = { set: made.set, cedar: parsed.policies, schema: schemaRead.json, entities, cases: cases.cases, notes, stored };
+  const value = {
+    set: compiled.set,
+    cedar: parsed.policies,
+    schema: schemaRead.json,
+    entities,
+    cases: cases.cases,
+    notes,
+    stored,
+  };
   return { ok: true, value };
 }
 

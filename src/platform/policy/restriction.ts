@@ -69,9 +69,9 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   const schema = buildCedarSchema(vocabulary);
   const problems = engine.validate(policies, schema);
   if (problems.length > 0) return invalid(problems.map(explainProblem));
-  const made = makePolicySet({ policies, schema, packs: [], entities: [], reviewers: [], contracts: [] });
-  if (!made.ok) return invalid(made.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
-  return { ok: true, value: createGate({ set: made.set, granted: () => true }) };
+  const compiled = makePolicySet({ policies, schema, packs: [], entities: [], reviewers: [], contracts: [] });
+  if (!compiled.ok) return invalid(compiled.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  return { ok: true, value: createGate({ set: compiled.set, granted: () => true }) };
 }
 
 /**
@@ -120,8 +120,10 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
     ];
   if (message !== undefined && to !== undefined && !message.receivers.includes(to))
     return [`${to} never receives ${type}: the resource is the receiver (${message.receivers.join(', ')})`];
-  const other = handler === undefined ? undefined : [from, to].find((name) => name !== undefined && name !== handler.agent);
-  return other === undefined ? [] : [`the principal and resource of "${type}" are always ${handler!.agent}, not ${other}`];
+  const wrongName = handler === undefined ? undefined : [from, to].find((name) => name !== undefined && name !== handler.agent);
+  return wrongName === undefined
+    ? []
+    : [`the principal and resource of "${type}" are always ${handler!.agent}, not ${wrongName}`];
 }
 
 /** The ids of all `Agent` and `Resource` literals. */

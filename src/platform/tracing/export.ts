@@ -28,10 +28,10 @@ export async function startTraceExport(resource: Attributes, warn: Warn): Promis
   }
   return async () => {
     if (!isTracing()) return;
-    const late = Promise.withResolvers<void>();
-    const timer = setTimeout(late.reject, FLUSH_MS, new Error(`the collector has not taken them within ${FLUSH_MS / 1000} s`));
+    const timeout = Promise.withResolvers<void>();
+    const timer = setTimeout(timeout.reject, FLUSH_MS, new Error(`the collector has not taken them within ${FLUSH_MS / 1000} s`));
     const flushed = flushSpans().then(() => exporter?.forceFlush?.()); // the provider does not wait for a batch in flight
-    await Promise.race([flushed, late.promise]).catch((error: unknown) =>
+    await Promise.race([flushed, timeout.promise]).catch((error: unknown) =>
       warn(`the last spans were not exported: ${describe(error)}`),
     );
     clearTimeout(timer);
@@ -75,10 +75,10 @@ async function registerProvider(defaults: Attributes, warn: Warn): Promise<Sdk.S
   );
   const warnOfFailure = throttled(warn);
   core.setGlobalErrorHandler((error) => warnOfFailure(`spans were not exported: ${describe(error)}`));
-  const own = { 'host.name': hostname(), 'process.pid': process.pid, ...defaults };
+  const defaultAttributes = { 'host.name': hostname(), 'process.pid': process.pid, ...defaults };
   const resource = resources
     .defaultResource()
-    .merge(resources.resourceFromAttributes(own))
+    .merge(resources.resourceFromAttributes(defaultAttributes))
     .merge(resources.detectResources({ detectors: [resources.resourceAttributesEnvDetector, resources.serviceNameEnvDetector] }));
   const exporter = new otlp.OTLPTraceExporter();
   const processor = new sdk.BatchSpanProcessor({

@@ -62,7 +62,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const clock = embeddedClock();
   const now = options.now ?? ((): Millis => clock.now());
   const exec = rejectOnInterruption(options.exec);
-  const live = new HighChurnMap<string, Attempt>();
+  const activeAttempts = new HighChurnMap<string, Attempt>();
   /** One bulkhead (a concurrency limit with a queue) per name, so that an activity that hangs cannot starve the others. */
   const bulkheads = new Map<string, Bulkhead<Attempt>>();
 
@@ -77,7 +77,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const finish = (attempt: Attempt, outcome: Outcome): void => {
     attempt.disarm();
     attempt.isOver = true;
-    if (attempt.successor === null) live.delete(attemptKey(attempt.request));
+    if (attempt.successor === null) activeAttempts.delete(attemptKey(attempt.request));
     else admit(attempt.successor);
     attempt.done(outcome);
   };
@@ -111,15 +111,15 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     attempt.deadline = deadline;
     // An activity may postpone its deadline often, as a handler does with each step. The timer is then left in place, and re-arms
     // itself when it fires.
-    if (!isPostponed) arm(attempt);
+    if (!isPostponed) startDeadlineTimer(attempt);
   };
 
-  const arm = (attempt: Attempt): void => {
+  const startDeadlineTimer = (attempt: Attempt): void => {
     const { deadline, request } = attempt;
     attempt.disarm();
     if (deadline === null) return;
     attempt.disarm = callAt(now, deadline, () => {
-      if (attempt.deadline !== deadline) return arm(attempt);
+      if (attempt.deadline !== deadline) return startDeadlineTimer(attempt);
       const detail = `${request.name} of ${request.key} did not finish by its deadline ${new Date(deadline).toJSON()}`;
       stop(attempt, { status: 'timed-out', detail });
     });
@@ -182,7 +182,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   return {
     start(request, done) {
       const key = attemptKey(request);
-      const earlier = live.get(key);
+      const earlier = activeAttempts.get(key);
       if (earlier?.decided === null)
         assert(
           false,
@@ -198,13 +198,13 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
         decided: null,
         successor: null,
       };
-      live.set(key, attempt);
+      activeAttempts.set(key, attempt);
       if (earlier === undefined) admit(attempt);
       else earlier.successor = attempt;
       setDeadline(attempt, request.deadline);
     },
     cancel(room, key, fence) {
-      const attempt = live.get(attemptKey({ room, key, fence }));
+      const attempt = activeAttempts.get(attemptKey({ room, key, fence }));
       if (attempt !== undefined) stop(attempt, { status: 'cancelled', detail: 'stopped before it finished' });
     },
   };

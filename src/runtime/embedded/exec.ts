@@ -200,15 +200,15 @@ export const direct: Exec = (argv, options) =>
     const onAbort = (): void => kill('cancelled');
     options.signal?.addEventListener('abort', onAbort, { once: true });
     if (options.signal?.aborted === true) kill('cancelled');
-    const take =
-      (kept: HeadTailBuffer, sink?: (chunk: Buffer) => void) =>
+    const collectInto =
+      (buffer: HeadTailBuffer, sink?: (chunk: Buffer) => void) =>
       (chunk: Buffer): void => {
-        kept.add(chunk);
+        buffer.add(chunk);
         sink?.(chunk);
         if (stdout.total + stderr.total > options.outputBytesMax) kill('output-limit');
       };
-    child.stdout!.on('data', take(stdout, options.onStdout));
-    child.stderr!.on('data', take(stderr, options.onStderr));
+    child.stdout!.on('data', collectInto(stdout, options.onStdout));
+    child.stderr!.on('data', collectInto(stderr, options.onStderr));
     child.stdin?.on('error', () => kill('exit')); // it closed stdin early; its output is still returned
     if (options.stdin !== undefined) child.stdin?.end(options.stdin);
     const finish = (exitCode: number | null, signalName: string | null, error: string): void => {

@@ -25,7 +25,7 @@ export class Clients {
     const client = this.#byAddress.get(address) ?? new Client(this.#limits);
     this.#byAddress.delete(address);
     this.#byAddress.set(address, client);
-    trim(this.#byAddress, CLIENTS_MAX);
+    evictOldest(this.#byAddress, CLIENTS_MAX);
     return client;
   }
 }
@@ -64,10 +64,10 @@ class Client {
     }
     return (status) => {
       this.#pending.delete(digest);
-      if (status < 400) trim(this.#accepted.add(digest), CREDENTIALS_MAX);
+      if (status < 400) evictOldest(this.#accepted.add(digest), CREDENTIALS_MAX);
       if (status !== 401 || this.#rejected.has(digest)) return;
       this.#accepted.delete(digest);
-      trim(this.#rejected.add(digest), CREDENTIALS_MAX);
+      evictOldest(this.#rejected.add(digest), CREDENTIALS_MAX);
       this.#rates.take(FAILURES, now());
     };
   }
@@ -77,6 +77,6 @@ function now(): number {
   return Math.floor(performance.now());
 }
 
-function trim(entries: Set<string> | Map<string, unknown>, max: number): void {
+function evictOldest(entries: Set<string> | Map<string, unknown>, max: number): void {
   if (entries.size > max) entries.delete(entries.keys().next().value!);
 }

@@ -52,7 +52,7 @@ export function createGuardedServer(
   const { anyHost = () => publicUrl === null && !isLoopback(host) } = options;
   const { credentialOf = ({ headers }) => headers.authorization } = options;
   const listening = host.includes(':') ? `[${host}]` : host.toLowerCase();
-  const names = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
+  const allowedHostNames = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
   const clients = new Clients(requestsPerSecond, AUTHENTICATED_PER_SECOND);
 
   // Returns the status and message with which to reject a request, or null if it may proceed.
@@ -60,17 +60,17 @@ export function createGuardedServer(
     const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();
     // DNS rebinding: a site whose name was pointed at this address still sends its own name as the Host.
-    if (!names.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
+    if (!allowedHostNames.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
       return [421, `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`];
-    const own = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
-    if (origin !== undefined && origin !== own && origin !== publicUrl?.origin)
+    const ownOrigin = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
+    if (origin !== undefined && origin !== ownOrigin && origin !== publicUrl?.origin)
       return [403, 'requests from the pages of other sites are not allowed'];
     const client = clients.get(clientAddress(request, options.behindProxy === true));
     const credential = credentialOf(request);
     if (credential !== undefined) {
-      const settle = client.attempt(credential);
-      if (settle === null) return [429, 'too many failed sign-ins from this address; try again in a few seconds'];
-      response.once('close', () => settle(response.statusCode));
+      const recordSignInResult = client.attempt(credential);
+      if (recordSignInResult === null) return [429, 'too many failed sign-ins from this address; try again in a few seconds'];
+      response.once('close', () => recordSignInResult(response.statusCode));
     }
     const isAuthenticated = options.isAuthenticated?.(request) === true;
     if (!client.take(isAuthenticated))

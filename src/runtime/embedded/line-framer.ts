@@ -20,17 +20,17 @@ export class LineFramer {
     for (let start = 0; start < chunk.length;) {
       const newline = chunk.indexOf(NEWLINE, start);
       const part = chunk.subarray(start, newline < 0 ? chunk.length : newline);
-      const fitted = this.#bytes <= this.#bytesMax;
+      const wasWithinLimit = this.#bytes <= this.#bytesMax;
       this.#bytes += part.length;
-      const fits = this.#bytes <= this.#bytesMax;
-      if (fits) this.#parts.push(newline < 0 ? Buffer.from(part) : part);
-      else if (fitted) {
+      const isWithinLimit = this.#bytes <= this.#bytesMax;
+      if (isWithinLimit) this.#parts.push(newline < 0 ? Buffer.from(part) : part);
+      else if (wasWithinLimit) {
         this.#parts = [];
         lines.push(null);
       }
       if (newline < 0) break;
       const line = this.end();
-      if (fits) lines.push(line);
+      if (isWithinLimit) lines.push(line);
       start = newline + 1;
     }
     return lines;

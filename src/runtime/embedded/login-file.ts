@@ -33,8 +33,8 @@ export function containsLogin(entries: Entries | null): entries is Entries {
 export function dueTokens(entries: Entries, now: number): string[] {
   const isOld = typeof entries.last_refresh === 'string' && Date.parse(entries.last_refresh) + AGE_MS_MAX <= now;
   return [entries, ...Object.values(entries)].flatMap((entry) => {
-    const own = fields(entry, 1);
-    const isDue = isOld || own.some(([name, value]) => expiryIn(name, value) <= now + EARLY_MS);
+    const entryFields = fields(entry, 1);
+    const isDue = isOld || entryFields.some(([name, value]) => expiryIn(name, value) <= now + EARLY_MS);
     return isDue ? refreshTokens(entry, 1) : [];
   });
 }
@@ -60,8 +60,8 @@ export class LoginMerge {
 
   /** Records a completed merge. Call it once both files contain `merged`. `user` is the previous content of the user's file. */
   agree(merged: Entries, user: Entries): void {
-    const [kept, userTokens] = [refreshTokens(merged), refreshTokens(user)];
-    for (const token of refreshTokens(this.#agreed).filter((each) => !kept.includes(each))) {
+    const [mergedTokens, userTokens] = [refreshTokens(merged), refreshTokens(user)];
+    for (const token of refreshTokens(this.#agreed).filter((each) => !mergedTokens.includes(each))) {
       this.#replaced.add(token);
       if (userTokens.includes(token)) this.#redeemed.add(token);
     }
@@ -79,12 +79,12 @@ export class LoginMerge {
   #choose(name: string, user: unknown, agent: unknown): unknown {
     const agreed = this.#agreed[name];
     const entryTokens = (value: unknown): string[] => refreshTokens({ [name]: value });
-    const [before, userTokens, agentTokens] = [entryTokens(agreed), entryTokens(user), entryTokens(agent)];
+    const [agreedTokens, userTokens, agentTokens] = [entryTokens(agreed), entryTokens(user), entryTokens(agent)];
     if (userTokens.some((token) => this.#redeemed.has(token))) return agentTokens.length > 0 ? agent : agreed;
     if (isSame(agent, agreed) || agentTokens.some((token) => this.#replaced.has(token) && !userTokens.includes(token)))
       return user;
     if (userTokens.length > 0 && agentTokens.length === 0) return user;
-    const isRenewed = (tokens: readonly string[]): boolean => tokens.some((token) => !before.includes(token));
+    const isRenewed = (tokens: readonly string[]): boolean => tokens.some((token) => !agreedTokens.includes(token));
     return isSame(user, agreed) || (isRenewed(agentTokens) && !isRenewed(userTokens)) ? agent : user;
   }
 }
@@ -97,9 +97,9 @@ export function withRenewedTokens(user: unknown, agent: unknown, known: Readonly
   if (depth === 0 || typeof user !== 'object' || user === null || typeof agent !== 'object' || agent === null) return user;
   const isRenewed = refreshTokens(user, 1).length > 0 && refreshTokens(agent, 1).some((token) => !known.has(token));
   const entries = Object.entries(user).map(([name, value]: [string, unknown]) => {
-    const theirs = (agent as Entries)[name];
-    const isTaken = isRenewed && RENEWED.test(name) && typeof theirs === typeof value && typeof value !== 'object';
-    return [name, isTaken ? theirs : withRenewedTokens(value, theirs, known, depth - 1)] as const;
+    const agentValue = (agent as Entries)[name];
+    const usesAgentValue = isRenewed && RENEWED.test(name) && typeof agentValue === typeof value && typeof value !== 'object';
+    return [name, usesAgentValue ? agentValue : withRenewedTokens(value, agentValue, known, depth - 1)] as const;
   });
   return Array.isArray(user) ? entries.map(([, value]) => value) : Object.fromEntries(entries);
 }

@@ -55,7 +55,7 @@ export class Members {
   readonly #facts: KeyFact[];
   #onFact: (fact: KeyFact) => void = () => {};
   /** The latest timestamp of any applied entry. Records are applied at this time, so it never goes backwards. */
-  #at: Millis = 0;
+  #latestEntryTime: Millis = 0;
 
   constructor(options: MembersOptions) {
     const { operator, crypto, register } = options;
@@ -128,11 +128,11 @@ export class Members {
   /** Applies a record in log order and at the entry's own timestamp, so that every host builds the same ring. */
   #applyEntry(key: string, value: string): void {
     const { at, record } = JSON.parse(value) as Entry;
-    this.#at = Math.max(this.#at, at);
+    this.#latestEntryTime = Math.max(this.#latestEntryTime, at);
     const bytes = fromBase64(record) ?? new Uint8Array(0);
-    const refused = this.ring.apply(bytes, this.#at);
+    const refused = this.ring.apply(bytes, this.#latestEntryTime);
     if (refused === null) {
-      const fact: KeyFact = { record: hex(bytes), at: this.#at };
+      const fact: KeyFact = { record: hex(bytes), at: this.#latestEntryTime };
       this.#facts.push(fact);
       this.#onFact(fact);
     }

@@ -17,22 +17,22 @@ const NAMES_MAX = 2_048; // limits distinct names; enough for a fleet's built-in
 
 export class Metrics implements Telemetry {
   readonly #sums = new Map<string, number>();
-  /** The latencies of the current interval, by metric name. `#previousTimes` has those of the last completed interval. */
-  #times = new Map<string, QuantileSketch>();
-  #previousTimes = new Map<string, QuantileSketch>();
+  /** The latencies of the current interval, by metric name. `#previousLatencies` has those of the last completed interval. */
+  #latencies = new Map<string, QuantileSketch>();
+  #previousLatencies = new Map<string, QuantileSketch>();
   readonly #gauges: (() => Iterable<readonly [name: string, value: number]>)[] = [];
 
   /** Records a value. A name that ends in `_ms` is a latency. Any other, usually ending in `_total`, is a counter. */
   measure(name: string, value: number): void {
     if (!/_ms(?:\{|$)/.test(name)) {
-      const kept = this.#sums.has(name) || this.#sums.size < NAMES_MAX ? name : 'skein_metrics_beyond_total';
-      this.#sums.set(kept, (this.#sums.get(kept) ?? 0) + value);
+      const counterName = this.#sums.has(name) || this.#sums.size < NAMES_MAX ? name : 'skein_metrics_beyond_total';
+      this.#sums.set(counterName, (this.#sums.get(counterName) ?? 0) + value);
       return;
     }
-    let sketch = this.#times.get(name);
+    let sketch = this.#latencies.get(name);
     if (sketch === undefined) {
-      if (this.#times.size >= NAMES_MAX) return;
-      this.#times.set(name, (sketch = new QuantileSketch(5, 32)));
+      if (this.#latencies.size >= NAMES_MAX) return;
+      this.#latencies.set(name, (sketch = new QuantileSketch(5, 32)));
     }
     sketch.add(Math.max(0, Math.round(value)));
   }
@@ -44,8 +44,8 @@ export class Metrics implements Telemetry {
 
   /** Ends the current interval. Its quantiles are reported until the next call. */
   turn(): void {
-    this.#previousTimes = this.#times;
-    this.#times = new Map();
+    this.#previousLatencies = this.#latencies;
+    this.#latencies = new Map();
   }
 
   sums(): Record<string, number> {
@@ -53,7 +53,7 @@ export class Metrics implements Telemetry {
   }
 
   read(): MetricSample[] {
-    const times = [...this.#previousTimes].flatMap(([name, sketch]) =>
+    const times = [...this.#previousLatencies].flatMap(([name, sketch]) =>
       QUANTILES.map((percent) => [name.replace('_ms', `_p${percent}_ms`), sketch.quantile(percent * 10_000) ?? 0] as const),
     );
     const all = [...this.#sums, ...times, ...this.#gauges.flatMap((read) => [...read()])];

@@ -43,15 +43,15 @@ export function removeAll(path: string): void {
   try {
     rmSync(path, { recursive: true, force: true });
   } catch {
-    unlock(path);
+    restorePermissions(path);
     rmSync(path, { recursive: true, force: true });
   }
 }
 
-function unlock(path: string): void {
+function restorePermissions(path: string): void {
   if (entryAt(path)?.isDirectory() !== true) return;
   chmodSync(path, 0o700);
-  for (const name of namesIn(path)) unlock(join(path, name));
+  for (const name of namesIn(path)) restorePermissions(join(path, name));
 }
 
 /** Removes the entries of `directory` named `<pid>-…` whose process has ended. `salvage` is called on each one first. */

@@ -12,7 +12,7 @@ import { KeysError } from '../../core/ports/keys.ts';
 export type AskPassphrase = (file: string) => string | null;
 
 const BEGIN = '-----BEGIN ';
-const LOCKED = /^-----BEGIN ENCRYPTED|^Proc-Type: 4,ENCRYPTED/m;
+const ENCRYPTED_PEM = /^-----BEGIN ENCRYPTED|^Proc-Type: 4,ENCRYPTED/m;
 
 export function isPem(path: string): boolean {
   try {
@@ -23,7 +23,7 @@ export function isPem(path: string): boolean {
 }
 
 /** Reads and decrypts the key. Throws `KeysError` if it is unreadable, invalid, or unencrypted and accessible to other users. */
-export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal): KeyObject {
+export function openPersonalKey(path: string, askPassphrase: AskPassphrase = askOnTerminal): KeyObject {
   const damagedKeyError = (what: string, cause?: unknown): KeysError => new KeysError('damaged', `${path} ${what}`, cause);
   let pem: string;
   try {
@@ -31,17 +31,17 @@ export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal
   } catch (error) {
     throw new KeysError('unavailable', `${path} cannot be read: ${(error as Error).message}`, error);
   }
-  const locked = LOCKED.test(pem);
-  if (!locked && process.platform !== 'win32' && (statSync(path).mode & 0o077) !== 0)
+  const isEncrypted = ENCRYPTED_PEM.test(pem);
+  if (!isEncrypted && process.platform !== 'win32' && (statSync(path).mode & 0o077) !== 0)
     throw new KeysError('exposed', `${path} can be read by others: chmod 600 it, or give it a passphrase`);
-  const passphrase = locked ? ask(path) : '';
+  const passphrase = isEncrypted ? askPassphrase(path) : '';
   if (passphrase === null) throw new KeysError('unavailable', `${path} has a passphrase, and there is no terminal to ask for it`);
   let key: KeyObject;
   try {
-    key = createPrivateKey({ key: pem, ...(locked ? { passphrase } : {}) });
+    key = createPrivateKey({ key: pem, ...(isEncrypted ? { passphrase } : {}) });
   } catch (error) {
     throw damagedKeyError(
-      locked ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`,
+      isEncrypted ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`,
       error,
     );
   }

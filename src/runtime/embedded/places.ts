@@ -87,8 +87,8 @@ export function repositoryPlaces(
   home: string = join(repository, '.skein'),
 ): Places {
   const name = createHash('sha256').update(repository).digest('hex').slice(0, 16);
-  let found = '';
-  const clones = (): string => (found ||= join(cloneHome(env), name));
+  let clonesDirectory = '';
+  const clones = (): string => (clonesDirectory ||= join(cloneHome(env), name));
   return {
     home,
     runDirectory: (run) => join(home, 'runs', run),
@@ -112,8 +112,10 @@ export function repositoryPlaces(
 
 /** Returns the directory for control sockets. It must be short, because a socket path is limited to 107 bytes. */
 export function socketHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
-  const own = env.XDG_RUNTIME_DIR ?? '';
-  return own !== '' && mayWrite(own) ? join(own, 'skein') : join(tmpdir(), `skein-${process.getuid?.() ?? 0}`);
+  const runtimeDirectory = env.XDG_RUNTIME_DIR ?? '';
+  return runtimeDirectory !== '' && mayWrite(runtimeDirectory)
+    ? join(runtimeDirectory, 'skein')
+    : join(tmpdir(), `skein-${process.getuid?.() ?? 0}`);
 }
 
 /** After `su`, `XDG_RUNTIME_DIR` still names the previous user's directory, which is not writable. */

@@ -72,13 +72,13 @@ export class PureThread {
       if (response.ok) waiting?.resolve(response.value);
       else waiting?.reject(new ActivityError(response.detail, { retryable: false }));
     });
-    const died = (why: string): void => {
+    const onThreadDied = (why: string): void => {
       if (this.#worker !== worker) return;
       this.#worker = null;
       this.#failAll(`the computation thread exited: ${why}`);
     };
-    worker.once('error', (error: Error) => died(error.message));
-    worker.once('exit', (code) => died(`exit code ${code}`));
+    worker.once('error', (error: Error) => onThreadDied(error.message));
+    worker.once('exit', (code) => onThreadDied(`exit code ${code}`));
     this.#worker = worker;
     return worker;
   }

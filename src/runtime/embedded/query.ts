@@ -42,7 +42,7 @@ export class SqliteQuery implements Query {
   readonly #removeWords: StatementSync;
   #buffered = new Map<string, RecordWrite>();
   /** True if the buffered writes are the complete state, so that indexed records missing from them must be removed. */
-  #replaced = false;
+  #isFullReload = false;
   #closed = false;
 
   constructor() {
@@ -63,7 +63,7 @@ export class SqliteQuery implements Query {
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
       this.#buffered.clear();
-      this.#replaced = true;
+      this.#isFullReload = true;
     }
     for (const write of writes) this.#buffered.set(JSON.stringify([write.room, write.table, write.key]), write);
     if (this.#buffered.size > BUFFERED_MAX && !loaded) this.#index();
@@ -96,8 +96,9 @@ export class SqliteQuery implements Query {
     }
     if (filters.length > FILTERS_MAX)
       throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is ${FILTERS_MAX}`);
-    const named = Math.max(places?.length ?? 0, marks?.length ?? 0);
-    if (named > PLACES_MAX) throw new QueryError('invalid', `the query has ${named} places or marks, the limit is ${PLACES_MAX}`);
+    const deprecatedValueCount = Math.max(places?.length ?? 0, marks?.length ?? 0);
+    if (deprecatedValueCount > PLACES_MAX)
+      throw new QueryError('invalid', `the query has ${deprecatedValueCount} places or marks, the limit is ${PLACES_MAX}`);
     this.#index();
     const conditions = ['room = ?', '"table" = ?'];
     const values: SQLInputValue[] = [room, table];
@@ -137,25 +138,25 @@ export class SqliteQuery implements Query {
     }
     const count = this.#database.prepare('SELECT count(*) AS n FROM (SELECT 1 FROM words WHERE words MATCH ? LIMIT ?)');
     const rare: string[] = [];
-    let left = RANKED_MAX;
-    const counted = words.map((word) => {
+    let rankBudget = RANKED_MAX;
+    const matchCounts = words.map((word) => {
       const { n } = count.get(`texts : ${word}`, RANKED_MAX + 1) as { readonly n: number };
       return { word, n };
     });
-    for (const { word, n } of counted.toSorted((a, b) => a.n - b.n)) if (n > 0 && (left -= n) >= 0) rare.push(word);
+    for (const { word, n } of matchCounts.toSorted((a, b) => a.n - b.n)) if (n > 0 && (rankBudget -= n) >= 0) rare.push(word);
     // Select ids first, so that values are read only for the records that are returned.
-    const first = (order: string, some: readonly string[]): QueryAnswer['records'] =>
+    const selectTopMatches = (order: string, matchWords: readonly string[]): QueryAnswer['records'] =>
       this.#database
         .prepare(
           `SELECT record.id FROM words CROSS JOIN record ON record.id = words.rowid WHERE words MATCH ? AND ${where} ORDER BY ${order} LIMIT ?`,
         )
-        .all(`texts : (${some.join(' OR ')})`, ...values, limit)
+        .all(`texts : (${matchWords.join(' OR ')})`, ...values, limit)
         .map(({ id }) => toQueryRecord(this.#selectById.get(id!)));
-    const found = rare.length > 0 ? first('rank', rare) : [];
+    const found = rare.length > 0 ? selectTopMatches('rank', rare) : [];
     if (found.length === limit || rare.length === words.length) return found;
-    const has = new Set(found.map(({ key }) => key));
-    const common = first('words.rowid DESC', words);
-    return [...found, ...common.filter(({ key }) => !has.has(key))].slice(0, limit);
+    const foundKeys = new Set(found.map(({ key }) => key));
+    const common = selectTopMatches('words.rowid DESC', words);
+    return [...found, ...common.filter(({ key }) => !foundKeys.has(key))].slice(0, limit);
   }
 
   #rows(sql: string, values: readonly SQLInputValue[]): QueryAnswer['records'] {
@@ -167,11 +168,11 @@ export class SqliteQuery implements Query {
 
   /** Moves the buffered writes into the SQLite tables. */
   #index(): void {
-    if (!this.#replaced && this.#buffered.size === 0) return;
+    if (!this.#isFullReload && this.#buffered.size === 0) return;
     const database = this.#database;
     database.exec('BEGIN');
     try {
-      if (this.#replaced) this.#removeStaleRecords();
+      if (this.#isFullReload) this.#removeStaleRecords();
       for (const { room, table, key, version, value } of this.#buffered.values()) {
         const old = this.#selectByKey.get(room, table, key) as { readonly id: number; readonly value: string } | undefined;
         if (old?.value === value) continue;
@@ -187,7 +188,7 @@ export class SqliteQuery implements Query {
       throw error;
     }
     this.#buffered = new Map();
-    this.#replaced = false;
+    this.#isFullReload = false;
   }
 
   #removeStaleRecords(): void {

@@ -50,7 +50,7 @@ export class SqliteRegister implements Register {
   readonly #database: DatabaseSync;
   readonly #select: StatementSync;
   readonly #write: StatementSync;
-  readonly #next: StatementSync;
+  readonly #nextRevision: StatementSync;
   readonly #changes: StatementSync;
   readonly #changedKeys: StatementSync;
   readonly #stopPolling: () => void;
@@ -60,9 +60,9 @@ export class SqliteRegister implements Register {
   #busySince: number | null = null;
   #failures = 0;
   /** Counts attempts to create a key, so that `#hasCapacity` knows when to count the rows. */
-  #created = 0;
+  #createdKeyCount = 0;
   /** True if reading a watcher's changes failed, so that the next poll must notify all watchers. */
-  #hasMissed = false;
+  #hasMissedChanges = false;
   #closed = false;
 
   /** Throws `RegisterError` when the file cannot be used. */
@@ -76,7 +76,7 @@ export class SqliteRegister implements Register {
       const prepare = (sql: string): StatementSync => this.#database.prepare(sql);
       this.#select = prepare('SELECT value, revision FROM entry WHERE realm = ? AND key = ?');
       this.#write = prepare('INSERT OR REPLACE INTO entry (realm, key, value, revision) VALUES (?, ?, ?, ?)');
-      this.#next = prepare('SELECT coalesce(max(revision), 0) + 1 AS revision FROM entry');
+      this.#nextRevision = prepare('SELECT coalesce(max(revision), 0) + 1 AS revision FROM entry');
       this.#changes = prepare(
         'SELECT key, value, revision FROM entry WHERE realm = ? AND revision > ? AND substr(key, 1, length(?)) = ? ORDER BY revision',
       );
@@ -116,7 +116,7 @@ export class SqliteRegister implements Register {
           const full = `cannot write ${key}: ${this.#path} has reached its limit of ${KEYS_MAX} keys; delete some first`;
           return () => done(new RegisterError('full', full), null);
         }
-        const revision = Number(this.#next.get()!['revision']);
+        const revision = Number(this.#nextRevision.get()!['revision']);
         this.#write.run(this.#realm, key, value, revision);
         return () => done(null, { ok: true, revision });
       },
@@ -168,10 +168,10 @@ export class SqliteRegister implements Register {
   #runBatch(): void {
     if (this.#closed) return;
     const batch = this.#pending.slice(0, BATCH_MAX);
-    const swaps = batch.some(({ isSwap }) => isSwap);
+    const hasSwaps = batch.some(({ isSwap }) => isSwap);
     const callbacks: (() => void)[] = [];
     try {
-      this.#database.exec(swaps ? 'BEGIN IMMEDIATE' : 'BEGIN');
+      this.#database.exec(hasSwaps ? 'BEGIN IMMEDIATE' : 'BEGIN');
       for (const { run } of batch) callbacks.push(run());
       this.#database.exec('COMMIT');
     } catch (cause) {
@@ -193,7 +193,7 @@ export class SqliteRegister implements Register {
     this.#failures = 0;
     this.#scheduled = this.#pending.length > 0;
     if (this.#scheduled) setImmediate(() => this.#runBatch());
-    if (swaps) for (const watcher of this.#watchers) setImmediate(() => this.#notifyWatcher(watcher));
+    if (hasSwaps) for (const watcher of this.#watchers) setImmediate(() => this.#notifyWatcher(watcher));
     for (const callback of callbacks) callback();
   }
 
@@ -221,21 +221,21 @@ export class SqliteRegister implements Register {
    * therefore exceed the limit by up to that many keys.
    */
   #hasCapacity(): boolean {
-    this.#created += 1;
-    if (this.#created % 256 !== 1) return true;
+    this.#createdKeyCount += 1;
+    if (this.#createdKeyCount % 256 !== 1) return true;
     const count = this.#database.prepare('SELECT count(*) AS keys FROM entry');
     if (Number(count.get()!['keys']) < KEYS_MAX) return true;
     // Make room by deleting tombstones, which watchers saw long ago. Keep the newest row, because the next revision is derived
     // from it.
     this.#database.exec('DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)');
     const hasCapacity = Number(count.get()!['keys']) < KEYS_MAX;
-    if (!hasCapacity) this.#created = 0;
+    if (!hasCapacity) this.#createdKeyCount = 0;
     return hasCapacity;
   }
 
   /** Returns the poll function for all stores on this file in this thread. One query finds the changed keys for all of them. */
   #poller(registers: ReadonlySet<SqliteRegister>): () => void {
-    let seen = Number(this.#next.get()!['revision']) - 1;
+    let seen = Number(this.#nextRevision.get()!['revision']) - 1;
     return () => {
       const [oldest] = registers;
       let changed: readonly { readonly realm: string; readonly key: string; readonly revision: number }[];
@@ -246,9 +246,9 @@ export class SqliteRegister implements Register {
       }
       seen = changed.at(-1)?.revision ?? seen;
       for (const register of registers) {
-        const hasMissed = register.#hasMissed;
+        const hasMissed = register.#hasMissedChanges;
         if (changed.length === 0 && !hasMissed) continue;
-        register.#hasMissed = false;
+        register.#hasMissedChanges = false;
         for (const watcher of register.#watchers)
           if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix)))
             register.#notifyWatcher(watcher);
@@ -265,7 +265,7 @@ export class SqliteRegister implements Register {
     try {
       rows = this.#changes.all(this.#realm, watcher.seen, prefix, prefix) as unknown as readonly RegisterChange[];
     } catch {
-      this.#hasMissed = true; // temporarily locked while SQLite recovers the file; the next poll retries
+      this.#hasMissedChanges = true; // temporarily locked while SQLite recovers the file; the next poll retries
       return;
     }
     for (const { key, value, revision } of rows) {

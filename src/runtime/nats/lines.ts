@@ -49,7 +49,7 @@ interface Listening {
   readonly present: (host: string) => void;
 }
 
-interface Entry {
+interface LineEntry {
   readonly line: NatsLine;
   /** The subject on which the other end receives, or null until it has answered. */
   to: string | null;
@@ -62,7 +62,7 @@ export class NatsLines {
   /** The subject prefix on which this process's lines receive. */
   readonly #linePrefix: string;
   readonly #presenceSubject: string;
-  readonly #lines = new Map<string, Entry>();
+  readonly #lines = new Map<string, LineEntry>();
   readonly #dialSubject: string;
   readonly #subscriptions: Subscription[] = [];
   readonly #timers: readonly NodeJS.Timeout[];
@@ -113,13 +113,13 @@ export class NatsLines {
 
   dial(host: string): NatsLine {
     const { realm, client, host: self } = this.#options;
-    const fresh = new Uint8Array(randomBytes(KEY_BYTES));
-    const [id, { line }] = this.#add(fresh, null);
+    const ephemeralSeed = new Uint8Array(randomBytes(KEY_BYTES));
+    const [id, { line }] = this.#add(ephemeralSeed, null);
     if (!client.isUp) {
       setImmediate(() => line.destroy(connectionError('ECONNRESET', 'the server is unreachable')));
       return line;
     }
-    const payload = concat(fromHex(self)!, this.#publicKeyFor(fresh));
+    const payload = concat(fromHex(self)!, this.#publicKeyFor(ephemeralSeed));
     client.connection.publish(`sk.${realm}.h.${host}`, this.#seal('knock', payload), { reply: `${this.#linePrefix}.${id}` });
     return line;
   }
@@ -152,7 +152,7 @@ export class NatsLines {
     return isHostIdFree;
   }
 
-  #add(fresh: Uint8Array, to: string | null): readonly [string, Entry] {
+  #add(ephemeralSeed: Uint8Array, to: string | null): readonly [string, LineEntry] {
     const { client, crypto } = this.#options;
     const id = hex(randomBytes(HOST_BYTES));
     const line = new NatsLine({
@@ -162,7 +162,7 @@ export class NatsLines {
       },
       onClosed: () => void this.#lines.delete(id),
     });
-    const entry: Entry = { line, to, fresh };
+    const entry: LineEntry = { line, to, fresh: ephemeralSeed };
     this.#lines.set(id, entry);
     return [id, entry];
   }
@@ -175,9 +175,9 @@ export class NatsLines {
     if (data.length === 0 && headers?.code === 503)
       return void line.destroy(connectionError(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not connected'));
     if (line.isOpen) return line.receivePiece(data);
-    const theirs = this.#unseal('answer', data);
-    if (theirs?.length !== KEY_BYTES || reply === undefined) return;
-    const keys = this.#deriveLineKeys(entry.fresh, theirs, this.#publicKeyFor(entry.fresh), theirs);
+    const peerPublicKey = this.#unseal('answer', data);
+    if (peerPublicKey?.length !== KEY_BYTES || reply === undefined) return;
+    const keys = this.#deriveLineKeys(entry.fresh, peerPublicKey, this.#publicKeyFor(entry.fresh), peerPublicKey);
     if (keys === null) return;
     entry.to = reply;
     line.open(keys);
@@ -191,14 +191,14 @@ export class NatsLines {
     const payload = this.#unseal('knock', data);
     if (payload === null || this.#listener === null || this.#lines.size >= LINES_MAX) return;
     const from = hex(payload.subarray(0, HOST_BYTES));
-    const theirs = payload.subarray(HOST_BYTES);
+    const peerPublicKey = payload.subarray(HOST_BYTES);
     if (!reply.startsWith(`sk.${this.#options.realm}.h.${from}.`)) return;
-    const fresh = new Uint8Array(randomBytes(KEY_BYTES));
-    const own = this.#publicKeyFor(fresh);
-    const keys = this.#deriveLineKeys(fresh, theirs, theirs, own);
+    const ephemeralSeed = new Uint8Array(randomBytes(KEY_BYTES));
+    const ownPublicKey = this.#publicKeyFor(ephemeralSeed);
+    const keys = this.#deriveLineKeys(ephemeralSeed, peerPublicKey, peerPublicKey, ownPublicKey);
     if (keys === null) return;
-    const [id, { line }] = this.#add(fresh, reply);
-    this.#options.client.connection.publish(reply, this.#seal('answer', own), { reply: `${this.#linePrefix}.${id}` });
+    const [id, { line }] = this.#add(ephemeralSeed, reply);
+    this.#options.client.connection.publish(reply, this.#seal('answer', ownPublicKey), { reply: `${this.#linePrefix}.${id}` });
     this.#listener.line(line);
     line.open({ send: keys.receive, receive: keys.send });
     this.#listener.present(from);
@@ -224,16 +224,21 @@ export class NatsLines {
    * Derives a line's keys from this side's seed and the other side's public key. `caller` and `answerer` are both public keys by
    * role. `send` and `receive` are as the dialling side uses them. Returns null for an invalid key.
    */
-  #deriveLineKeys(fresh: Uint8Array, theirs: Uint8Array, caller: Uint8Array, answerer: Uint8Array): LineKeys | null {
+  #deriveLineKeys(
+    ephemeralSeed: Uint8Array,
+    peerPublicKey: Uint8Array,
+    caller: Uint8Array,
+    answerer: Uint8Array,
+  ): LineKeys | null {
     const { crypto, secret } = this.#options;
-    const shared = crypto.agree(crypto.agreementKeyPair(fresh).secretKey, theirs);
+    const shared = crypto.agree(crypto.agreementKeyPair(ephemeralSeed).secretKey, peerPublicKey);
     if (shared === null || equalBytes(caller, answerer)) return null;
     const both = crypto.derive(shared, secret, concat(INFO, caller, answerer), 2 * KEY_BYTES);
     return { send: both.slice(0, KEY_BYTES), receive: both.slice(KEY_BYTES) };
   }
 
-  #publicKeyFor(fresh: Uint8Array): Uint8Array {
-    return this.#options.crypto.agreementKeyPair(fresh).publicKey;
+  #publicKeyFor(ephemeralSeed: Uint8Array): Uint8Array {
+    return this.#options.crypto.agreementKeyPair(ephemeralSeed).publicKey;
   }
 
   #keyFor(kind: ControlKind): Uint8Array {

@@ -64,7 +64,7 @@ export class NatsRegister implements Register {
   readonly #keys: { readonly name: Uint8Array; readonly value: Uint8Array };
   readonly #watchers = new Set<Watcher>();
   /** The latest change of each key, maintained once a watch has started. */
-  readonly #known = new Map<string, RegisterChange>();
+  readonly #latestChanges = new Map<string, RegisterChange>();
   /** Calls of `refresh` that are waiting for the watch to reach a revision. */
   readonly #waiting = new Set<{ readonly revision: number; readonly done: () => void }>();
   readonly #unfollow: () => void;
@@ -76,7 +76,7 @@ export class NatsRegister implements Register {
    */
   #watchGeneration = 0;
   /** The sequence number of the last message that the watch has delivered. */
-  #seen = 0;
+  #lastSeenSequence = 0;
   #pending = 0;
   #closed = false;
   #replicas = 0;
@@ -134,7 +134,7 @@ export class NatsRegister implements Register {
   watch(prefix: string, onChange: (change: RegisterChange) => void): () => void {
     const watcher: Watcher = { prefix, onChange };
     const first = setImmediate(() => {
-      const known = [...this.#known.values()].filter(({ key }) => key.startsWith(prefix));
+      const known = [...this.#latestChanges.values()].filter(({ key }) => key.startsWith(prefix));
       this.#watchers.add(watcher);
       for (const change of known.toSorted((a, b) => a.revision - b.revision)) if (this.#watchers.has(watcher)) onChange(change);
     });
@@ -153,7 +153,7 @@ export class NatsRegister implements Register {
     });
     // The last message is never deleted, so the watch is certain to reach it.
     const revision = state.last_seq;
-    if (this.#watchGeneration === 0 || state.messages === 0 || revision <= this.#seen) return;
+    if (this.#watchGeneration === 0 || state.messages === 0 || revision <= this.#lastSeenSequence) return;
     await new Promise<void>((resolve, reject) => {
       const timeout = setTimeout(() => {
         this.#waiting.delete(waiting);
@@ -195,8 +195,8 @@ export class NatsRegister implements Register {
     const subject = `${this.#subject}owner`;
     await this.#publish(subject, utf8(owner), 0);
     const found = await this.#last(subject);
-    const theirs = found === null ? owner : (fromUtf8(found.data) ?? '');
-    if (theirs === owner) return;
+    const storedOwner = found === null ? owner : (fromUtf8(found.data) ?? '');
+    if (storedOwner === owner) return;
     const why = `realm ${realm} at ${client.name} was created with a different realm.seed: copy that file from the state directory of a host in the realm, or choose another realm`;
     throw new RegisterError('failed', why);
   }
@@ -270,21 +270,23 @@ export class NatsRegister implements Register {
 
   /** Removes old tombstones, which watchers saw long ago. The newest message is kept, because `refresh` waits for it. */
   async #purgeTombstones(): Promise<boolean> {
-    const deleted = [...this.#known.values()].filter(({ value, revision }) => value === null && revision < this.#seen);
+    const deleted = [...this.#latestChanges.values()].filter(
+      ({ value, revision }) => value === null && revision < this.#lastSeenSequence,
+    );
     const { streams } = this.#options.client.streams;
-    const out = deleted.slice(0, PURGE_BATCH).map(async ({ key, revision }) => {
+    const deletions = deleted.slice(0, PURGE_BATCH).map(async ({ key, revision }) => {
       // The message may be gone already, if another host removed it or the key was written again.
       await streams.deleteMessage(this.#stream, revision, false).catch(() => {});
-      if (this.#known.get(key)?.revision === revision) this.#known.delete(key);
+      if (this.#latestChanges.get(key)?.revision === revision) this.#latestChanges.delete(key);
     });
-    await Promise.all(out);
-    return out.length > 0;
+    await Promise.all(deletions);
+    return deletions.length > 0;
   }
 
   async #get(key: string): Promise<Stored | null> {
     const found = await this.#last(this.#subjectForKey(key));
     if (found === null) return null;
-    const opened = this.#open(found.data);
+    const opened = this.#unseal(found.data);
     if (opened?.key !== key)
       throw new RegisterError(
         'failed',
@@ -327,17 +329,20 @@ export class NatsRegister implements Register {
     const watch = (this.#watchGeneration += 1);
     this.#messages?.stop();
     this.#messages = null;
-    const isOver = (): boolean => this.#closed || watch !== this.#watchGeneration;
+    const isSuperseded = (): boolean => this.#closed || watch !== this.#watchGeneration;
     const scheduleRestart = (): void =>
-      void setTimeout(() => void (isOver() || !this.#options.client.isUp || this.#startWatch()), RETRY_MS).unref();
-    const where = { deliver_policy: 'by_start_sequence' as const, opt_start_seq: this.#seen + 1 };
+      void setTimeout(() => void (isSuperseded() || !this.#options.client.isUp || this.#startWatch()), RETRY_MS).unref();
+    const where = { deliver_policy: 'by_start_sequence' as const, opt_start_seq: this.#lastSeenSequence + 1 };
     this.#prepared
       .then(() => this.#options.client.records.consumers.get(this.#stream, where))
       .then((consumer) =>
-        consumer.consume({ expires: PULL_EXPIRY_MS, callback: (message: JsMsg) => void (isOver() || this.#onMessage(message)) }),
+        consumer.consume({
+          expires: PULL_EXPIRY_MS,
+          callback: (message: JsMsg) => void (isSuperseded() || this.#onMessage(message)),
+        }),
       )
       .then((messages) => {
-        if (isOver()) return messages.stop();
+        if (isSuperseded()) return messages.stop();
         this.#messages = messages;
         void messages.closed().then(scheduleRestart, scheduleRestart);
       })
@@ -345,12 +350,12 @@ export class NatsRegister implements Register {
   }
 
   #onMessage({ subject, data, seq }: JsMsg): void {
-    if (seq <= this.#seen) return;
-    this.#seen = seq;
-    const opened = this.#open(data);
+    if (seq <= this.#lastSeenSequence) return;
+    this.#lastSeenSequence = seq;
+    const opened = this.#unseal(data);
     if (opened !== null && subject === this.#subjectForKey(opened.key)) {
       const change = { ...opened, revision: seq };
-      this.#known.set(opened.key, change);
+      this.#latestChanges.set(opened.key, change);
       for (const { prefix, onChange } of this.#watchers) if (opened.key.startsWith(prefix)) onChange(change);
     }
     for (const waiting of this.#waiting) {
@@ -370,7 +375,7 @@ export class NatsRegister implements Register {
     return concat(nonce, this.#options.crypto.seal(this.#keys.value, nonce, utf8(JSON.stringify([key, value]))));
   }
 
-  #open(data: Uint8Array): { readonly key: string; readonly value: string | null } | null {
+  #unseal(data: Uint8Array): { readonly key: string; readonly value: string | null } | null {
     if (data.length < NONCE_BYTES) return null;
     const plain = this.#options.crypto.unseal(this.#keys.value, data.subarray(0, NONCE_BYTES), data.subarray(NONCE_BYTES));
     if (plain === null) return null;

@@ -61,14 +61,14 @@ export class NatsRequests {
 
   /** Serves requests to `address`. Resolves once the server has the subscription. `answer` must not reject. */
   serve(address: string, answer: (request: Uint8Array, id: string) => Promise<Uint8Array>): Promise<void> {
-    const working = new Set<string>();
+    const requestsInProgress = new Set<string>();
     this.#listen(`${this.#prefix}.node.${address}`, ({ reply = '', data }) => {
-      if (!reply.startsWith(`${this.#prefix}.reply.`) || working.has(reply)) return;
+      if (!reply.startsWith(`${this.#prefix}.reply.`) || requestsInProgress.has(reply)) return;
       const request = this.#assemble(`request ${reply}`, data);
       if (request === null) return;
-      working.add(reply);
+      requestsInProgress.add(reply);
       void answer(request, reply.slice(reply.lastIndexOf('.') + 1)).then((bytes) => {
-        working.delete(reply);
+        requestsInProgress.delete(reply);
         this.#publish(reply, bytes);
       });
     });
@@ -153,10 +153,10 @@ export class NatsRequests {
     if (partial?.nonce !== nonce || partial.frames.length !== index) return null;
     partial.frames.push(part);
     partial.bytes += part.length;
-    const isWhole = partial.frames.length === count;
-    if (isWhole) this.#partial.delete(key);
+    const isComplete = partial.frames.length === count;
+    if (isComplete) this.#partial.delete(key);
     this.#trimPartial();
-    return isWhole ? Buffer.concat(partial.frames) : null;
+    return isComplete ? Buffer.concat(partial.frames) : null;
   }
 
   #trimPartial(): void {

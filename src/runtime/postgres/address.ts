@@ -38,11 +38,11 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
   const [, start, hosts = '', path = '', query = ''] = URL_PARTS.exec(text.trim()) ?? [];
   const pairs = query.split('&').filter((pair) => pair !== '');
   // Detect signs that part of a password has ended up elsewhere in the URL, from where it could leak into messages.
-  const spills =
+  const mayLeakPassword =
     text.includes('#') ||
     /@|password=/i.test(hosts + path) ||
     pairs.some((pair) => (pair.includes('@') && !MAY_HOLD_AT.test(pair)) || /^(?!password=).*[?;\s]password=/is.test(pair));
-  if (start === undefined || spills) throw malformedUrl();
+  if (start === undefined || mayLeakPassword) throw malformedUrl();
   const parameters = new URLSearchParams(query);
   const schema = parameters.get('skein_schema') ?? DEFAULT_SCHEMA;
   if (!SCHEMA.test(schema))
@@ -56,9 +56,9 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
     const urls = tlsAttempts(parameters, { hasOwnTls, isSocket: /^(\/|%2f)/i.test(host) }).map((changes) => {
       // `tlsAttempts` returns the parameter changes for each way to connect, where null removes a parameter. The idle timeout is
       // removed too, because a connection pooler rejects it at startup. Each transaction sets it instead.
-      const kept = pairs.filter((pair) => ![IDLE_TRANSACTION, ...Object.keys(changes)].includes(pair.split('=')[0]!));
+      const keptPairs = pairs.filter((pair) => ![IDLE_TRANSACTION, ...Object.keys(changes)].includes(pair.split('=')[0]!));
       const added = Object.entries(changes).flatMap(([name, value]) => (value === null ? [] : `${name}=${encodeURI(value)}`));
-      return `${start}${server}${path || '/'}?${[...kept, ...added].join('&')}`;
+      return `${start}${server}${path || '/'}?${[...keptPairs, ...added].join('&')}`;
     });
     const name = `${host}:${parsed.port || 5432}${parsed.pathname}`;
     return { urls, name: schema === DEFAULT_SCHEMA ? name : `${name} (schema ${schema})` };

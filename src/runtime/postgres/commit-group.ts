@@ -32,7 +32,7 @@ export interface Tenure {
   readonly range: MerkleRange;
 }
 
-type Place = [room: string, table: string, key: Uint8Array];
+type RecordAddress = [room: string, table: string, key: Uint8Array];
 type EntryRow = [
   index: number,
   header: Uint8Array,
@@ -60,8 +60,8 @@ export interface SealedGroup {
     length: number,
     root: Uint8Array,
   ];
-  readonly puts: readonly [...Place, version: number, value: Uint8Array][];
-  readonly deletions: readonly Place[];
+  readonly puts: readonly [...RecordAddress, version: number, value: Uint8Array][];
+  readonly deletions: readonly RecordAddress[];
   readonly entries: readonly EntryRow[];
   /** The indexes of ledger entries from earlier groups whose bodies are to be erased. */
   readonly erased: readonly [index: number][];
@@ -115,7 +115,7 @@ export class CommitGroup {
       },
     });
     const puts: SealedGroup['puts'][number][] = [];
-    const deletions: Place[] = [];
+    const deletions: RecordAddress[] = [];
     for (const { room, table, key, version, value } of this.#writes.values())
       if (value === null) deletions.push([room, table, Buffer.from(key)]);
       else puts.push([room, table, Buffer.from(key), version, Buffer.from(value)]);

@@ -61,7 +61,7 @@ export class Database implements Queryable {
   /** Reject functions of requests that are waiting for a connection. Closing the pool would otherwise leave them hanging. */
   readonly #waiting = new Set<(error: Error) => void>();
   /** The timer that restores the pool's full size after `#pauseGrowth`. */
-  #regrowth: NodeJS.Timeout | undefined;
+  #regrowthTimer: NodeJS.Timeout | undefined;
 
   private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions) {
     this.#address = parseAddress(url, tls !== undefined);
@@ -133,7 +133,7 @@ export class Database implements Queryable {
   }
 
   close(): Promise<void> {
-    clearTimeout(this.#regrowth);
+    clearTimeout(this.#regrowthTimer);
     return this.#pool.end().finally(() => {
       for (const reject of this.#waiting) reject(new Error('the connection pool is closed'));
       this.#primary.close();
@@ -176,7 +176,7 @@ export class Database implements Queryable {
       while (errors.length < this.#address.servers.length) {
         const [tried, name] = [this.#primary.current, this.name];
         try {
-          return await this.#checkedWritable(await this.#connector.negotiate(() => this.#take()));
+          return await this.#checkedWritable(await this.#connector.negotiate(() => this.#takeFromPool()));
         } catch (cause) {
           const error = databaseError(name, cause);
           if (!error.retryable) throw error;
@@ -196,11 +196,11 @@ export class Database implements Queryable {
   #pauseGrowth(): void {
     const { options, totalCount } = this.#pool;
     options.max = Math.max(Math.min(2, this.#poolSize), totalCount);
-    clearTimeout(this.#regrowth);
-    this.#regrowth = setTimeout(() => (options.max = this.#poolSize), RETRY_MS_MAX).unref();
+    clearTimeout(this.#regrowthTimer);
+    this.#regrowthTimer = setTimeout(() => (options.max = this.#poolSize), RETRY_MS_MAX).unref();
   }
 
-  #take(): Promise<Pg.PoolClient> {
+  #takeFromPool(): Promise<Pg.PoolClient> {
     return new Promise((resolve, reject) => {
       this.#waiting.add(reject);
       this.#pool.connect((error, client) => {

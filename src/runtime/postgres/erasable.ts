@@ -62,15 +62,15 @@ export async function postgresErasable(
  */
 async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedParts[number]): Promise<void> {
   const [incarnation, sequence, kind] = parts;
-  const [where, place] = [
+  const [where, rowKey] = [
     'host = $1 AND incarnation = $2 AND sequence = $3 AND class = $4',
     [host.id, incarnation, sequence, kind],
   ];
   const select = `SELECT inputs, writes FROM skein.journal WHERE ${where} FOR UPDATE`;
-  const [stored] = await transaction.query<Pick<JournalRow, 'inputs' | 'writes'>>(select, place);
+  const [stored] = await transaction.query<Pick<JournalRow, 'inputs' | 'writes'>>(select, rowKey);
   if (stored === undefined) return; // pruned meanwhile
   const row = { incarnation, sequence, class: kind, inputs: decrypted(host, stored.inputs), writes: stored.writes };
   const { inputs, writes } = withoutParts(row, parts.slice(3), host.cipher);
-  const sealed = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(asBuffer(inputs).toString()));
-  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...place, sealed, writes]);
+  const storedInputs = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(asBuffer(inputs).toString()));
+  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...rowKey, storedInputs, writes]);
 }

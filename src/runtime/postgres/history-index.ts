@@ -42,12 +42,12 @@ export interface Block<Row> {
 
 /** Reads one block of ledger entries, with their bodies decrypted. */
 export async function ledgerBlock(
-  within: Queryable,
+  snapshot: Queryable,
   host: StoredHost,
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<StoredEntry>> {
-  const block = await collectBlock(entriesIn(within, host, span), span, rowsMax, ({ index, body }) => [
+  const block = await collectBlock(entriesIn(snapshot, host, span), span, rowsMax, ({ index, body }) => [
     [0, index],
     body?.length ?? 0,
   ]);
@@ -55,12 +55,12 @@ export async function ledgerBlock(
 }
 
 export function journalBlock(
-  within: Queryable,
+  snapshot: Queryable,
   host: StoredHost,
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<JournalRow>> {
-  return collectBlock(journalIn(within, host, span), span, rowsMax, (row) => [
+  return collectBlock(journalIn(snapshot, host, span), span, rowsMax, (row) => [
     [row.incarnation, row.sequence],
     journalRowBytes(row),
   ]);
@@ -80,8 +80,8 @@ async function collectBlock<Row>(
   let [last, bytes] = [span.after, 0];
   for await (const row of all) {
     const [place, size] = measure(row);
-    const isNext = place[0] !== last[0] || place[1] !== last[1];
-    if (isNext && (rows.length >= rowsMax || bytes >= BLOCK_BYTES)) return { rows, last, isFull: true };
+    const isNewPosition = place[0] !== last[0] || place[1] !== last[1];
+    if (isNewPosition && (rows.length >= rowsMax || bytes >= BLOCK_BYTES)) return { rows, last, isFull: true };
     rows.push(row);
     [last, bytes] = [place, bytes + size];
   }
@@ -93,7 +93,7 @@ async function collectBlock<Row>(
  * times, or else the unindexed rows. The span never starts before `after`.
  */
 export async function nextSpan(
-  within: Queryable,
+  snapshot: Queryable,
   { id }: StoredHost,
   log: Log,
   after: Place,
@@ -107,12 +107,12 @@ export async function nextSpan(
           hashKeys(wanted.keys),
         ]
       : ['(SELECT * FROM skein.history_block WHERE last_at >= $4 AND first_at <= $5)', wanted.from, wanted.to];
-  const [found] = await within.query<Span>(
+  const [found] = await snapshot.query<Span>(
     `WITH matching AS ${matching} SELECT ${SPAN} FROM matching b
      WHERE host = $1 AND log = $2 AND b.last > $3::bigint[] ORDER BY b.last LIMIT 1`,
     [id, log, after, ...values],
   );
-  const span = found ?? { after: await indexedTo(within, id, log), last: WHOLE_LOG.last };
+  const span = found ?? { after: await lastIndexedPlace(snapshot, id, log), last: WHOLE_LOG.last };
   return (after[0] - span.after[0] || after[1] - span.after[1]) > 0 ? { ...span, after } : span;
 }
 
@@ -126,12 +126,12 @@ export interface IndexOptions {
 export async function indexHistory(database: Database, host: StoredHost, options: IndexOptions = {}): Promise<void> {
   const { signal, blockRows = BLOCK_ROWS, windowBytesMax = WINDOW_BYTES_MAX } = options;
   for (const log of [LEDGER, JOURNAL]) while (await indexBlock(database, host, log, blockRows)) signal?.throwIfAborted();
-  await boundWindow(database, host, windowBytesMax);
+  await trimWindow(database, host, windowBytesMax);
 }
 
 /** Indexes the next block of a log. Returns false if there are not enough rows for a full block yet. */
 async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMax: number): Promise<boolean> {
-  const span = { ...WHOLE_LOG, after: await indexedTo(database, host.id, log) };
+  const span = { ...WHOLE_LOG, after: await lastIndexedPlace(database, host.id, log) };
   const keys = new Set<string>();
   let [firstAt, lastAt, windowBytes]: [number | null, number | null, number] = [null, null, 0];
   const block = await inSnapshot(database, async (snapshot) => {
@@ -160,7 +160,7 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
  * Deletes the window's rows from the oldest blocks until the rest fits in `bytesMax`. For each incarnation, a marker row
  * (sequence 0, class 1) records the last commit that was dropped.
  */
-async function boundWindow(database: Database, { id }: StoredHost, bytesMax: number): Promise<void> {
+async function trimWindow(database: Database, { id }: StoredHost, bytesMax: number): Promise<void> {
   const excess = await database.query<Span>(
     `SELECT ${SPAN} FROM (
        SELECT after, last, sum(window_bytes) OVER (ORDER BY last DESC) AS total FROM skein.history_block
@@ -181,7 +181,7 @@ async function boundWindow(database: Database, { id }: StoredHost, bytesMax: num
     );
 }
 
-async function indexedTo(from: Queryable, id: number, log: Log): Promise<Place> {
+async function lastIndexedPlace(from: Queryable, id: number, log: Log): Promise<Place> {
   const query = `SELECT ${SPAN} FROM skein.history_block b WHERE host = $1 AND log = $2 ORDER BY b.last DESC LIMIT 1`;
   return (await from.query<Span>(query, [id, log]))[0]?.last ?? WHOLE_LOG.after;
 }

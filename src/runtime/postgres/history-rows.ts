@@ -102,14 +102,14 @@ let cursors = 0;
  * Streams a query's rows through a cursor, inside a transaction. Each page's row count adapts to the size of the previous page.
  */
 export async function* streamRows<Row extends object>(
-  within: Queryable,
+  transaction: Queryable,
   text: string,
   values: readonly unknown[],
 ): AsyncGenerator<Row> {
   const cursor = `skein_${(cursors += 1)}`;
-  await within.query(`DECLARE ${cursor} NO SCROLL CURSOR FOR ${text}`, values);
+  await transaction.query(`DECLARE ${cursor} NO SCROLL CURSOR FOR ${text}`, values);
   for (let count = FIRST_ROWS; ;) {
-    const rows = await within.query<Row>(`FETCH ${count} FROM ${cursor}`);
+    const rows = await transaction.query<Row>(`FETCH ${count} FROM ${cursor}`);
     yield* rows;
     if (rows.length < count) return;
     let bytes = 1;
@@ -131,17 +131,17 @@ export function storedEntry({ realm, host }: StoredHost, row: EntryRow): StoredE
   return { ...row, realm, host, misfit: null, chain: null, ...(isPruned ? { pruned: true } : {}) };
 }
 
-export async function* entriesIn(within: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<StoredEntry> {
+export async function* entriesIn(transaction: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<StoredEntry> {
   const query = `${ENTRIES} AND e.index > $2 AND e.index <= $3 ORDER BY e.index`;
-  for await (const row of streamRows<EntryRow>(within, query, [host.id, after[1], last[1]])) yield storedEntry(host, row);
+  for await (const row of streamRows<EntryRow>(transaction, query, [host.id, after[1], last[1]])) yield storedEntry(host, row);
 }
 
 /** Streams journal rows. The inputs are decrypted, but the values of the writes are not. */
-export async function* journalIn(within: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<JournalRow> {
+export async function* journalIn(transaction: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<JournalRow> {
   const query = `
     SELECT j.incarnation::float8 AS incarnation, j.sequence::float8 AS sequence, class, inputs, writes FROM skein.journal j
     WHERE host = $1 AND (j.incarnation, j.sequence) > ($2, $3) AND (j.incarnation, j.sequence) <= ($4, $5)
     ORDER BY j.incarnation, j.sequence, class`;
-  for await (const row of streamRows<JournalRow>(within, query, [host.id, ...after, ...last]))
+  for await (const row of streamRows<JournalRow>(transaction, query, [host.id, ...after, ...last]))
     yield { ...row, inputs: decrypted(host, row.inputs) };
 }

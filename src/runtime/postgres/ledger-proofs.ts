@@ -20,7 +20,7 @@ import type { Queryable } from './database.ts';
 import { ENTRIES, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
 
 type Root = Pick<Checkpoint, 'size' | 'root'>;
-const NO_NODE = new Uint8Array(32);
+const PLACEHOLDER_NODE = new Uint8Array(32);
 
 export function hostLedgerOrigin({ realm, host }: StoredHost): string {
   return ledgerOrigin(realm, host);
@@ -133,11 +133,11 @@ async function entryAt(from: Queryable, host: StoredHost, index: number): Promis
 async function withNodes<T>(from: Queryable, { id }: StoredHost, compute: (nodes: ReadMerkleNode) => T): Promise<T | null> {
   try {
     const needed: number[] = [];
-    compute((level, index) => (needed.push((index + 1) * 2 ** level - 1), NO_NODE));
+    compute((level, index) => (needed.push((index + 1) * 2 ** level - 1), PLACEHOLDER_NODE));
     const query = 'SELECT index, leaf, nodes FROM skein.ledger_entry WHERE host = $1 AND index = ANY($2)';
     const rows = await from.query<LedgerProofData & { index: string }>(query, [id, needed]);
-    const places = new Map(rows.map((row) => [Number(row.index), row]));
-    return needed.every((index) => places.has(index)) ? compute(ledgerNodes((index) => places.get(index)!)) : null;
+    const rowsByIndex = new Map(rows.map((row) => [Number(row.index), row]));
+    return needed.every((index) => rowsByIndex.has(index)) ? compute(ledgerNodes((index) => rowsByIndex.get(index)!)) : null;
   } catch (error) {
     if (error instanceof InvariantError) return null;
     throw error;

@@ -52,13 +52,13 @@ export async function verifyLedger(
   const check = new EntryCheck();
   const keys = evidence.keys ?? (await recordedKeys(snapshot, head));
   const query = `SELECT note, 'the checkpoint at ' || size AS what FROM skein.ledger_checkpoint WHERE host = $1`;
-  const due: DueCheckpoint[] = [];
+  const openedCheckpoints: DueCheckpoint[] = [];
   for (const { note, what } of [...evidence.kept, ...(await snapshot.query<KeptNote>(query, [head.id]))]) {
     const opened = openCheckpoint(note, head, keys);
     if (!opened.ok) check.find(0, 'checkpoint', `${what}: ${opened.detail}`);
-    else due.push({ note, what, ...opened.checkpoint });
+    else openedCheckpoints.push({ note, what, ...opened.checkpoint });
   }
-  const checkpoints = new CheckpointCheck(due, check.find);
+  const checkpoints = new CheckpointCheck(openedCheckpoints, check.find);
   for await (const entry of entriesIn(snapshot, head, { ...WHOLE_LOG, after: [0, Number.MIN_SAFE_INTEGER] })) {
     check.next(entry);
     checkpoints.reached(check.range, null);
@@ -85,23 +85,26 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
   const rows = journalIn(snapshot, { ...head, cipher: null }, WHOLE_LOG);
   let row = await rows.next();
   // Passes `check` the journal rows up to the commit whose digest it has just read from the ledger.
-  const takeDue = async (): Promise<void> => {
+  const checkRowsUpToDigest = async (): Promise<void> => {
     for (; row.done !== true && check.isDue(row.value); row = await rows.next())
       check.row(
         cipher === null ? row.value : { ...row.value, inputs: Buffer.from(decrypt(asBuffer(row.value.inputs).toString())) },
       );
   };
-  for await (const entry of entriesIn(snapshot, head, WHOLE_LOG)) if (check.entry(entry)) await takeDue();
+  for await (const entry of entriesIn(snapshot, head, WHOLE_LOG)) if (check.entry(entry)) await checkRowsUpToDigest();
   check.endLedger();
-  await takeDue();
+  await checkRowsUpToDigest();
   const records = 'SELECT room, "table", key, version, value FROM skein.record WHERE host = $1';
   for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [
     head.id,
   ]))
     check.record({ ...record, key: key.toString(), value: decrypt(value) });
-  const absent = `SELECT named FROM unnest($2::text[]) AS named
+  const missingBlobsQuery = `SELECT named FROM unnest($2::text[]) AS named
     WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;
-  for (const { named } of await snapshot.query<{ named: string }>(absent, [head.name.split('/')[0], [...check.blobs.keys()]])) {
+  for (const { named } of await snapshot.query<{ named: string }>(missingBlobsQuery, [
+    head.name.split('/')[0],
+    [...check.blobs.keys()],
+  ])) {
     const { index } = check.blobs.get(named)!;
     check.findings.push({ index, problem: 'blob', detail: `entry ${index}: blob ${named} is missing` });
   }
@@ -131,8 +134,8 @@ export async function verifyBlobs(
     const plain = await cipher.decryptBytes(row!.content).catch(() => null);
     return plain !== null && hash('sha256', plain) === sha256;
   };
-  const hashed = `SELECT sha256, encode(sha256(content), 'hex') AS found FROM skein.blob WHERE owner = $1`;
-  for await (const { sha256, found } of streamRows<{ sha256: string; found: string }>(snapshot, hashed, [fleet])) {
+  const blobHashesQuery = `SELECT sha256, encode(sha256(content), 'hex') AS found FROM skein.blob WHERE owner = $1`;
+  for await (const { sha256, found } of streamRows<{ sha256: string; found: string }>(snapshot, blobHashesQuery, [fleet])) {
     if (found !== sha256 && cipher === 'no-key') unchecked += 1;
     else blobs += 1;
     if (found === sha256 || cipher === 'no-key' || findings.length === FINDINGS_MAX) continue;

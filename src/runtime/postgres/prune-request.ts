@@ -13,7 +13,7 @@ import { applyPrunings } from './prune.ts';
 import { PostgresStore } from './store.ts';
 
 const POLL_MS = 50;
-const RECORDED_MS_MAX = 60_000;
+const RECORDING_TIMEOUT_MS = 60_000;
 
 /**
  * Asks the node that owns the host to record the pruning, then polls until the entry appears in the ledger and has been applied.
@@ -24,12 +24,12 @@ export async function pruneThroughOwner(
   database: Database,
   head: LedgerHead,
   record: PruneRecord,
-  ask: (request: ControlRequest) => Promise<ControlAnswer>,
+  sendToOwner: (request: ControlRequest) => Promise<ControlAnswer>,
   signal?: AbortSignal,
 ): Promise<void> {
-  const answer = await ask({ verb: 'prune', record });
+  const answer = await sendToOwner({ verb: 'prune', record });
   if (!answer.ok) throw new StoreError('busy', `its node did not take the request (${answer.detail})`);
-  const deadline = performance.now() + RECORDED_MS_MAX;
+  const deadline = performance.now() + RECORDING_TIMEOUT_MS;
   while ((await applyPrunings(database, head, signal)) < head.length) {
     if (performance.now() > deadline) throw new StoreError('busy', 'its node has not recorded the pruning: try again');
     await sleep(POLL_MS, undefined, signal === undefined ? {} : { signal });
@@ -51,9 +51,9 @@ export async function pruneWithoutOwner(
   const tables = 'SELECT DISTINCT room, "table" FROM skein.record WHERE host = $1';
   const rows = await database.query<{ room: string; table: string }>(tables, [head.id]);
   // All tables are opened as cold, so that no records are loaded.
-  const unread = rows.map(({ room, table }): TableName => [room, table]);
+  const coldTables = rows.map(({ room, table }): TableName => [room, table]);
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>
-    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unread),
+    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), coldTables),
   );
   try {
     const id = idSource(host, incarnation).next();

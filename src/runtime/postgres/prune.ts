@@ -75,10 +75,10 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
 
 /** Applies the recorded prunings that are not done yet. Returns the ledger index of the last one, or -1. */
 export async function applyPrunings(database: Database, host: StoredHost, signal?: AbortSignal): Promise<number> {
-  let { entry: done } = await readPruningState(database, host);
+  let { entry: lastApplied } = await readPruningState(database, host);
   for (const row of await database.query<EntryRow>(`${ENTRIES} AND e.index > $2 AND ${IS_ERASURE} ORDER BY e.index`, [
     host.id,
-    done,
+    lastApplied,
   ])) {
     const isSound = row.body !== null && findEntryDefect(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
@@ -86,9 +86,9 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
     await postgresSearch(database, host).prune(record.before); // first, or the search indexer could skip over the pruned commits
     await pruneLedger(database, host, record, signal);
     await pruneJournal(database, host, record, signal);
-    await finish(database, host, (done = row.index), record);
+    await recordPruningDone(database, host, (lastApplied = row.index), record);
   }
-  return done;
+  return lastApplied;
 }
 
 /** Returns the keys of unfinished work in all partitions of the fleet, because a message's history can span several. */
@@ -166,7 +166,7 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
  * Also deletes the blocks of the history index (`history_block`) whose rows are gone. The last block of the ledger and of the
  * journal stay, to mark how far the index reaches.
  */
-async function finish(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
+async function recordPruningDone(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
   const { settled } = await readPruningState(database, host);
   await database.query(
     `WITH next AS (

@@ -21,12 +21,12 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
   const { id, cipher } = host;
   // Encrypts the whole value, even if the store encrypts only certain fields, because a message attribute may have the same name
   // as one of those fields.
-  const seal = (json: string): string => cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
-  const open = async (text: string): Promise<string> =>
+  const encryptValue = (json: string): string => cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
+  const decryptValue = async (text: string): Promise<string> =>
     text.startsWith('{') ? text : (await cipher!.decryptBytes(Buffer.from(text, 'base64'))).toString();
   const select = async (query: string, ...values: unknown[]): Promise<IndexRow[]> => {
     const rows = await database.query<IndexRow>(`SELECT ${ROW} ${query}`, [id, ...values]);
-    return Promise.all(rows.map(async (row) => Object.assign(row, { value: await open(row.value) })));
+    return Promise.all(rows.map(async (row) => Object.assign(row, { value: await decryptValue(row.value) })));
   };
   return {
     name: `${database.name} ${host.name}`,
@@ -51,7 +51,7 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
       const query =
         'SELECT revision::float8, at::float8, pruned::float8 AS "prunedBefore", state FROM skein.search_head WHERE host = $1';
       const [head = { revision: 0, at: 0, prunedBefore: 0, state: null }] = await database.query<IndexHead>(query, [id]);
-      return { ...head, state: head.state && (await open(head.state)) };
+      return { ...head, state: head.state && (await decryptValue(head.state)) };
     },
     async find(query) {
       const { terms, from, below, limit } = query;
@@ -74,7 +74,7 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
         const advanced = await transaction.query(
           `INSERT INTO skein.search_head AS old VALUES ($1, $2::bigint + 1, $3, 0, $4) ON CONFLICT (host)
            DO UPDATE SET revision = excluded.revision, at = $3, state = $4 WHERE old.revision = $2 RETURNING 1`,
-          [id, revision, at, seal(state)],
+          [id, revision, at, encryptValue(state)],
         );
         if (advanced.length === 0) return false;
         if (removed.length > 0) await removeRows(transaction, id, 'position = ANY ($2::bigint[])', removed);
@@ -83,7 +83,7 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
              INSERT INTO skein.search_message SELECT $1, * FROM json_to_recordset($2)
                AS given (position bigint, id text, letter text, terms bigint[], value text) RETURNING position, terms
            ) INSERT INTO skein.search_term SELECT unnest(terms), $1, position FROM added`,
-          [id, JSON.stringify(added.map((row) => ({ ...row, value: seal(row.value) })))],
+          [id, JSON.stringify(added.map((row) => ({ ...row, value: encryptValue(row.value) })))],
         );
         return true;
       }),

@@ -20,18 +20,22 @@ export function tlsAttempts(
   parameters: URLSearchParams,
   { hasOwnTls, isSocket }: { readonly hasOwnTls: boolean; readonly isSocket: boolean },
 ): readonly Changes[] {
-  const [given, root] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
-  const other = [...parameters.keys()].find((name) => name.startsWith('ssl') && (name !== 'sslmode' || given === 'disable'));
+  const [urlMode, root] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
+  const otherTlsParameter = [...parameters.keys()].find(
+    (name) => name.startsWith('ssl') && (name !== 'sslmode' || urlMode === 'disable'),
+  );
   if (hasOwnTls) {
     // `pg` would let any TLS parameter in the URL replace all of the caller's settings.
-    if (other === undefined) return [{ sslmode: null }];
-    throw new InvalidOptionError(`the store's URL has the parameter ${other}, which conflicts with SKEIN_TLS_*: remove it`);
+    if (otherTlsParameter === undefined) return [{ sslmode: null }];
+    throw new InvalidOptionError(
+      `the store's URL has the parameter ${otherTlsParameter}, which conflicts with SKEIN_TLS_*: remove it`,
+    );
   }
   if (root === 'system') return [{ sslmode: 'verify-full', sslrootcert: null }];
   // A URL with `uselibpqcompat`, or with TLS parameters but no `sslmode`, was written for `pg`, so it keeps the meaning that `pg`
   // documents.
-  if (parameters.has('uselibpqcompat') || (given === null && other !== undefined)) return [{}];
-  const mode = given ?? (process.env['PGSSLMODE'] || 'prefer');
+  if (parameters.has('uselibpqcompat') || (urlMode === null && otherTlsParameter !== undefined)) return [{}];
+  const mode = urlMode ?? (process.env['PGSSLMODE'] || 'prefer');
   if (isSocket) return [PLAIN];
   // With a root certificate, this verifies the chain but not the host name. Without one, it only encrypts.
   const encrypted: Changes = { uselibpqcompat: 'true', sslmode: 'require' };

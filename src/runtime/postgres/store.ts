@@ -60,7 +60,7 @@ export class PostgresStore implements Store, Ledger, Journal {
   readonly #holder = randomUUID();
   #session: Session | null = null;
   /** Serializes calls to `open` and `close`. */
-  #changing: Promise<unknown> = Promise.resolve();
+  #lastOpenOrClose: Promise<unknown> = Promise.resolve();
 
   constructor(options: LogicalHost) {
     this.#options = options;
@@ -68,7 +68,7 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
     const { database, cipher } = this.#options;
-    const opening = this.#changing.then(async () => {
+    const opening = this.#lastOpenOrClose.then(async () => {
       await this.#finishWriting();
       await migrateStore(database);
       const tenure = await beginTenure(this.#options, this.#holder);
@@ -79,7 +79,7 @@ export class PostgresStore implements Store, Ledger, Journal {
       this.#session = { tenure, inputs: new PendingInputs(), waiting: [], ended, nextSequence: 1, writing: null, failure: null };
       return { incarnation: tenure.incarnation, records };
     });
-    this.#changing = this.#callBack(opening, done, null);
+    this.#lastOpenOrClose = this.#callBack(opening, done, null);
   }
 
   record(input: JournalInput, keep: JournalClass): void {
@@ -133,14 +133,14 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   close(done: () => void): void {
     const { database, realm, host } = this.#options;
-    const closing = this.#changing.then(async () => {
+    const closing = this.#lastOpenOrClose.then(async () => {
       await this.#finishWriting();
       this.#session = null;
       const release = 'UPDATE skein.host SET holder = NULL WHERE realm = $1 AND host = $2 AND holder = $3';
       await database.query(release, [realm, host, this.#holder]);
     });
     // Errors are ignored: if `holder` could not be cleared, the next takeover overwrites it.
-    this.#changing = this.#callBack(closing, () => done(), undefined);
+    this.#lastOpenOrClose = this.#callBack(closing, () => done(), undefined);
   }
 
   /** Stops waiting for the database and fails every unsent commit. Call it when this process has lost the host's lease. */

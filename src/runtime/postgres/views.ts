@@ -9,7 +9,7 @@ const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${numbe
 const headerNumber = (from: number, bytes: number): string =>
   `('x' || encode(substring(e.header FROM ${from + 1} FOR ${bytes}), 'hex'))::bit(${bytes * 8})::bigint`;
 /** SQL that splits a host's name, `<fleet>/<partition>`, into two columns. */
-const PLACE = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
+const FLEET_AND_PARTITION = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
 
 // `STORABLE` is SQL that makes the JSON text `given` acceptable to jsonb, which cannot contain U+0000 or a lone surrogate. Their
 // escapes become U+FFFD. (JSON.stringify escapes a surrogate only if it is alone.) Escaped backslashes are rewritten first, so
@@ -32,7 +32,7 @@ export const VIEWS: string = `
     EXCEPTION WHEN data_exception THEN RETURN encode(given, 'escape'); END $$;
 
   CREATE VIEW skein.ledger AS
-    SELECT ${PLACE}, e.index AS entry,
+    SELECT ${FLEET_AND_PARTITION}, e.index AS entry,
       CASE WHEN e.header <> '' THEN CASE get_byte(e.header, 1) ${KINDS.join(' ')} END END AS kind,
       CASE WHEN e.header <> '' THEN to_timestamp(${headerNumber(16, 8)} / 1000.0) END AS at,
       nullif(nullif(encode(substring(e.header FROM 57 FOR 16), 'hex'), repeat('0', 32)), '') AS causation,
@@ -41,7 +41,7 @@ export const VIEWS: string = `
 
   CREATE VIEW skein.messages AS
     WITH item AS MATERIALIZED (
-      SELECT ${PLACE}, r.host, r.key, skein.json_of(r.value) AS item
+      SELECT ${FLEET_AND_PARTITION}, r.host, r.key, skein.json_of(r.value) AS item
       FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'flow' AND r."table" = 'item' WHERE h.realm = 'flow'
     ), decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
     SELECT fleet, partition, right(skein.text_of(key), 32) AS id, left(skein.text_of(key), -33) AS agent, item->>'type' AS type,
@@ -58,7 +58,7 @@ export const VIEWS: string = `
 
   CREATE VIEW skein.dead_letters AS
     WITH dead AS MATERIALIZED (
-      SELECT ${PLACE}, skein.text_of(r.key) AS key, skein.json_of(r.value) AS letter
+      SELECT ${FLEET_AND_PARTITION}, skein.text_of(r.key) AS key, skein.json_of(r.value) AS letter
       FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'host' AND r."table" = 'dead' WHERE h.realm = 'flow'
     )
     SELECT fleet, partition, key, envelope->>'subject' AS agent, letter->>'type' AS type, envelope->>'correlation' AS correlation,

@@ -66,19 +66,20 @@ async function witnessLedger(
   known: Checkpoint | null,
   { file, path, maySign }: { readonly file: WitnessFile; readonly path: string; readonly maySign: boolean },
 ): Promise<string | null> {
-  const end = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
-  const isContinued = async (earlier: Checkpoint): Promise<boolean> =>
-    (await consistencyProof(database, head, earlier, end)) !== null;
-  if (known !== null && !(await isContinued(known))) return `does not continue the ${known.size} entries that this node has seen`;
+  const current = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
+  const ledgerExtends = async (earlier: Checkpoint): Promise<boolean> =>
+    (await consistencyProof(database, head, earlier, current)) !== null;
+  if (known !== null && !(await ledgerExtends(known)))
+    return `does not continue the ${known.size} entries that this node has seen`;
   let newest: { readonly note: string; readonly checkpoint: Checkpoint } | null = null;
   if (head.note !== null && parseNote(head.note)?.checkpoint.size !== known?.size) {
     const opened = openCheckpoint(head.note, head, await recordedKeys(database, head));
     if (!opened.ok) return `has an invalid checkpoint: ${opened.detail}`;
-    if (!(await isContinued(opened.checkpoint))) return `does not continue its checkpoint at ${opened.checkpoint.size}`;
+    if (!(await ledgerExtends(opened.checkpoint))) return `does not continue its checkpoint at ${opened.checkpoint.size}`;
     newest = { note: head.note, checkpoint: opened.checkpoint };
   }
   if (maySign && head.length > Math.max(newest?.checkpoint.size ?? 0, known?.size ?? 0)) {
-    newest = { note: await signHead(database, head, nodeSigner(path, end.origin)), checkpoint: end };
+    newest = { note: await signHead(database, head, nodeSigner(path, current.origin)), checkpoint: current };
   }
   if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
   const proof = known === null ? [] : await consistencyProof(database, head, known, newest.checkpoint);

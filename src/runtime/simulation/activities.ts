@@ -65,12 +65,12 @@ const CANCEL_LATENCY_MAX: Millis = 2000; // models SIGTERM, a grace period and S
 export class SimActivities implements Activities {
   readonly #timeline: Timeline;
   readonly #random: Random;
-  readonly #table: ReadonlyMap<string, SimActivity>;
+  readonly #activitiesByName: ReadonlyMap<string, SimActivity>;
   readonly #now: () => Millis;
   readonly #resultDelayMax: () => Millis;
   readonly #activityFailed: () => number;
   readonly #orphanStep: () => number;
-  readonly #reaches: (request: ActivityRequest, step: string) => boolean;
+  readonly #survivesPoint: (request: ActivityRequest, step: string) => boolean;
   readonly #running = new HighChurnMap<Running, true>();
   /**
    * How often each idempotency key was started. The key and count seed the start's random stream, which is thus independent of
@@ -81,12 +81,12 @@ export class SimActivities implements Activities {
   constructor(options: SimActivitiesOptions) {
     this.#timeline = options.timeline;
     this.#random = options.random;
-    this.#table = options.table;
+    this.#activitiesByName = options.table;
     this.#now = options.now ?? (() => options.timeline.now);
     this.#resultDelayMax = options.resultDelayMax ?? (() => 1);
     this.#activityFailed = options.activityFailed ?? (() => 0);
     this.#orphanStep = options.orphanStep ?? (() => 0);
-    this.#reaches = options.reaches ?? (() => true);
+    this.#survivesPoint = options.reaches ?? (() => true);
   }
 
   /** The number of activities that their host is still waiting for. */
@@ -105,7 +105,7 @@ export class SimActivities implements Activities {
   }
 
   start(request: ActivityRequest, done: (outcome: Outcome) => void): void {
-    const activity = this.#table.get(request.name);
+    const activity = this.#activitiesByName.get(request.name);
     const starts = (this.#starts.get(request.idempotencyKey) ?? 0) + 1;
     this.#starts.set(request.idempotencyKey, starts);
     const random = this.#random.stream(`${request.idempotencyKey}/${starts}`);
@@ -146,7 +146,7 @@ export class SimActivities implements Activities {
     for (const running of this.#running.keys()) {
       running.done = null;
       running.deadline?.cancel();
-      const lingers = running.outcome === null && this.#table.get(running.request.name)?.orphan === true;
+      const lingers = running.outcome === null && this.#activitiesByName.get(running.request.name)?.orphan === true;
       running.orphan = true;
       if (!lingers || !this.#random.chance(this.#orphanStep())) this.#kill(running);
     }
@@ -180,7 +180,7 @@ export class SimActivities implements Activities {
       return;
     }
     running.next = this.#timeline.after(step.value.wait, () => this.#advance(running));
-    this.#reaches(running.request, step.value.at);
+    this.#survivesPoint(running.request, step.value.at);
   }
 
   /**

@@ -40,7 +40,7 @@ export class SimBus implements Bus, Membership {
   /** The arrival time of the latest message per sender, receiver and priority. The next one arrives no earlier. */
   readonly #lastAt = new Map<string, Millis>();
   #arriving = false;
-  #turn: Scheduled | null = null;
+  #scheduledDelivery: Scheduled | null = null;
   #sweep: { readonly at: Millis; readonly scheduled: Scheduled } | null = null;
 
   constructor(options: SimBusOptions) {
@@ -53,7 +53,7 @@ export class SimBus implements Bus, Membership {
       onUndelivered: () => {},
       ...options,
       onReady: () => {
-        if (!this.#arriving) this.#turn ??= this.#timeline.after(0, () => this.#deliver());
+        if (!this.#arriving) this.#scheduledDelivery ??= this.#timeline.after(0, () => this.#deliver());
       },
     });
   }
@@ -108,8 +108,8 @@ export class SimBus implements Bus, Membership {
   }
 
   #deliver(): void {
-    this.#turn?.cancel();
-    this.#turn = null;
+    this.#scheduledDelivery?.cancel();
+    this.#scheduledDelivery = null;
     this.#exchange.deliver(this.#now());
     this.#scheduleSweep();
   }

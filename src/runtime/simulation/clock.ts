@@ -16,20 +16,20 @@ const SLEW_PPM = 500; // the maximum slew rate of a time daemon; correcting one 
 export class Oscillator {
   readonly #timeline: Timeline;
   readonly #ppm: number;
-  /** Host time was `#host` at virtual time `#since`, and has drifted by `#rate` parts per million since. */
-  #host: Millis;
-  #since: Millis = 0;
+  /** Host time was `#baseHostTime` at virtual time `#baseVirtualTime`, and has drifted by `#rate` parts per million since. */
+  #baseHostTime: Millis;
+  #baseVirtualTime: Millis = 0;
   #rate: number;
   /** The virtual time at which slewing ends, or 0 if the clock is not slewing. */
   #slewUntil: Millis = 0;
-  readonly #onStep = new Set<() => void>();
+  readonly #stepListeners = new Set<() => void>();
 
   /** `offset` is the clock's initial error in milliseconds, and `ppm` its drift. */
   constructor(timeline: Timeline, offset: Millis = 0, ppm = 0) {
     this.#timeline = timeline;
     this.#ppm = ppm;
     this.#rate = ppm;
-    this.#host = EPOCH + offset;
+    this.#baseHostTime = EPOCH + offset;
   }
 
   now(): Millis {
@@ -39,7 +39,7 @@ export class Oscillator {
       this.#slewUntil = 0;
       this.#rate = this.#ppm;
     }
-    return Math.floor(this.#at(now));
+    return Math.floor(this.#hostTimeAt(now));
   }
 
   /** Returns the virtual time, rounded up, at which this clock will show the given host time if its rate stays the same. */
@@ -54,31 +54,31 @@ export class Oscillator {
     this.now();
     this.#rebase(this.#timeline.now);
     if (delta >= 0) {
-      this.#host += delta;
+      this.#baseHostTime += delta;
     } else {
       this.#rate = this.#ppm - SLEW_PPM;
       const from = Math.max(this.#slewUntil, this.#timeline.now);
       this.#slewUntil = from + Math.ceil((-delta * 1_000_000) / SLEW_PPM);
     }
-    for (const listener of this.#onStep) listener();
+    for (const listener of this.#stepListeners) listener();
   }
 
   onStep(listener: () => void): void {
-    this.#onStep.add(listener);
+    this.#stepListeners.add(listener);
   }
 
   offStep(listener: () => void): void {
-    this.#onStep.delete(listener);
+    this.#stepListeners.delete(listener);
   }
 
-  #at(virtual: Millis): number {
-    const passed = virtual - this.#since;
-    return this.#host + passed + (passed * this.#rate) / 1_000_000;
+  #hostTimeAt(virtual: Millis): number {
+    const passed = virtual - this.#baseVirtualTime;
+    return this.#baseHostTime + passed + (passed * this.#rate) / 1_000_000;
   }
 
   #rebase(virtual: Millis): void {
-    this.#host = this.#at(virtual);
-    this.#since = virtual;
+    this.#baseHostTime = this.#hostTimeAt(virtual);
+    this.#baseVirtualTime = virtual;
   }
 }
 

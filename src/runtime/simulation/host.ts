@@ -168,14 +168,14 @@ export class SimHost {
     if (!this.#simulation.faults.orphansOutliveRestart) this.activities.reap();
     this.#lives += 1;
     const number = this.#lives;
-    const current = (): Life | null => (this.#life?.number === number ? this.#life : null);
+    const currentLife = (): Life | null => (this.#life?.number === number ? this.#life : null);
     const options = this.#options;
-    const runTurn = (turn: () => void): void => this.#enter(current(), 'turn', turn);
+    const runTurn = (turn: () => void): void => this.#enter(currentLife(), 'turn', turn);
     const host = new Host({
       realm: options.realm,
       host: options.host,
       rooms: options.rooms,
-      ...this.#ports(current),
+      ...this.#ports(currentLife),
       telemetry: { measure: () => {} },
       permit: options.permit ?? (() => null),
       ...(options.gate === undefined ? {} : { gate: options.gate }),
@@ -186,15 +186,15 @@ export class SimHost {
         this.#simulation.timeline.post(this.#simulation.now + late, runTurn, turn);
       },
       onCommitted: (writes, loaded) => {
-        if (current() !== null) options.onCommitted?.(writes, loaded);
+        if (currentLife() !== null) options.onCommitted?.(writes, loaded);
       },
       onFailed: (error) => this.#simulation.violation('host-failed', error.message),
     } satisfies HostOptions);
     this.#life = { number, host, open: false };
-    this.bus.attach(this.#address, (envelope) => this.#receive(current(), envelope));
-    this.#enter(current(), 'open', () => {
+    this.bus.attach(this.#address, (envelope) => this.#receive(currentLife(), envelope));
+    this.#enter(currentLife(), 'open', () => {
       host.open((error) => {
-        const life = current();
+        const life = currentLife();
         if (life === null) return;
         if (error !== null) return this.#onOpenFailed(error);
         life.open = true;
@@ -253,7 +253,7 @@ export class SimHost {
     // On a simulated network, a sending host gets its acknowledgement as a message, as on a real bus. Other senders get a
     // callback.
     const toHost = this.#networked && envelope.source.startsWith('host:');
-    const delivered = host.deliver(envelope, toHost ? null : this.#acknowledged(envelope));
+    const delivered = host.deliver(envelope, toHost ? null : this.#acknowledgeCallback(envelope));
     if (delivered.ok) return;
     const { refusal } = delivered;
     if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') return; // resent later
@@ -261,7 +261,7 @@ export class SimHost {
     if (this.#unacknowledged.delete(envelope.id) || this.#networked) this.#options.onRefused?.(envelope, refusal);
   }
 
-  #acknowledged(envelope: Envelope): Acknowledge {
+  #acknowledgeCallback(envelope: Envelope): Acknowledge {
     return (refusal) => {
       if (refusal === null) this.#onAcknowledged(envelope);
       else if (this.#networked && !isRetryable(refusal.reason)) this.#options.onRefused?.(envelope, refusal);
@@ -336,11 +336,11 @@ export class SimHost {
   }
 
   /** Creates the ports of one life. After its crash, calls do nothing and no callback fires. */
-  #ports(current: () => Life | null): SimPorts {
+  #ports(currentLife: () => Life | null): SimPorts {
     const { timeline, random } = this.#simulation;
-    const reaches = (step: string, subject?: string, sequence?: number, digest?: number): boolean =>
-      this.#survivesStep(current(), step, subject, sequence, digest);
-    const enter = (step: string, run: () => void): void => this.#enter(current(), step, run);
+    const survives = (step: string, subject?: string, sequence?: number, digest?: number): boolean =>
+      this.#survivesStep(currentLife(), step, subject, sequence, digest);
+    const enter = (step: string, run: () => void): void => this.#enter(currentLife(), step, run);
     const { store, activities, bus } = this;
     const clock = new SimClock({
       timeline,
@@ -355,28 +355,28 @@ export class SimHost {
         survives: store.survives,
         open: (done, cold) => store.open((error, opened) => enter('opened', () => done(error, opened)), cold),
         readRecords: (queries, done) => {
-          if (current() !== null) store.readRecords(queries, (error, answers) => enter('read', () => done(error, answers)));
+          if (currentLife() !== null) store.readRecords(queries, (error, answers) => enter('read', () => done(error, answers)));
         },
         commit: (commit, done) => {
-          if (!reaches('handled', '', commit.sequence, unhashed === true ? 0 : commitDigest(commit))) return;
+          if (!survives('handled', '', commit.sequence, unhashed === true ? 0 : commitDigest(commit))) return;
           store.commit(commit, (error, sequence) => {
-            if (reaches(error === null ? 'durable' : 'failed', '', sequence)) this.#guard(() => done(error, sequence));
+            if (survives(error === null ? 'durable' : 'failed', '', sequence)) this.#guard(() => done(error, sequence));
           });
-          reaches('issued', '', commit.sequence);
+          survives('issued', '', commit.sequence);
         },
         close: (done) => {
-          if (reaches('close')) store.close(() => enter('closed', done));
+          if (survives('close')) store.close(() => enter('closed', done));
         },
       },
       clock: {
         now: () => clock.now(),
         monotonic: () => clock.monotonic(),
-        wakeAt: (at) => clock.wakeAt(current() === null ? null : at),
+        wakeAt: (at) => clock.wakeAt(currentLife() === null ? null : at),
         onWake: (wake) => clock.onWake(() => enter('wake', wake)),
       },
       bus: {
         send: (envelope) => {
-          if (reaches('send', envelope.type, -1, this.#payloadDigest(envelope.data))) bus.send(envelope);
+          if (survives('send', envelope.type, -1, this.#payloadDigest(envelope.data))) bus.send(envelope);
         },
         pressured: (audience) => bus.pressured(audience),
         attach: (address, receive) => bus.attach(address, receive),
@@ -386,11 +386,11 @@ export class SimHost {
       activities: {
         start: (request, done) => {
           const label = `${request.name} ${request.key} ${request.fence}.${request.attempt}`;
-          if (!reaches(`start ${label}`)) return;
+          if (!survives(`start ${label}`)) return;
           activities.start(request, (outcome) => enter(`outcome ${label} ${outcome.status}`, () => done(outcome)));
         },
         cancel: (actor, key, fence) => {
-          if (reaches(`cancel ${key} ${fence}`)) activities.cancel(actor, key, fence);
+          if (survives(`cancel ${key} ${fence}`)) activities.cancel(actor, key, fence);
         },
       },
     };

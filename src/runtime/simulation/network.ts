@@ -56,7 +56,7 @@ export type LossReason = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 
 
 const ENDPOINTS_MAX = 128; // hosts plus callers; the link tables have its square as their size
 const WAITING_MAX = 4096; // messages queued for a receiver that is full
-const PRESSURE = 1024; // a receiver with more pending messages than this causes backpressure
+const BACKPRESSURE_THRESHOLD = 1024; // a receiver with more pending messages than this causes backpressure
 const PRIORITIES = 4;
 
 interface Endpoint {
@@ -100,7 +100,7 @@ export class SimNetwork {
   readonly #timeline: Timeline;
   readonly #random: Random;
   /** A separate random stream, so that the way a frame is corrupted does not affect other decisions. */
-  readonly #damage: Random;
+  readonly #damageRandom: Random;
   readonly #faults: () => NetworkFaults;
   readonly #wire: Wire;
   readonly #onLost: (why: LossReason, from: number, to: number) => void;
@@ -112,13 +112,13 @@ export class SimNetwork {
   /** The arrival time of the latest frame per link and priority. The next one arrives no earlier. */
   readonly #lastAt: Float64Array[] = [];
   #healings = 0;
-  readonly #arrive = (carried: InFlightFrame): void => this.#arrived(carried);
-  readonly #leave = (frame: Frame): void => this.#sendFrame(frame);
+  readonly #onFrameArrival = (carried: InFlightFrame): void => this.#arrived(carried);
+  readonly #onFrameDue = (frame: Frame): void => this.#sendFrame(frame);
 
   constructor(options: SimNetworkOptions) {
     this.#timeline = options.timeline;
     this.#random = options.random;
-    this.#damage = options.random.stream('damage');
+    this.#damageRandom = options.random.stream('damage');
     this.#faults = options.faults;
     this.#wire = options.wire ?? FROZEN;
     this.#onLost = options.onLost ?? (() => {});
@@ -131,7 +131,7 @@ export class SimNetwork {
       send: (envelope) => this.#send(from, envelope),
       pressured: (audience) => {
         const to = this.#byAddress.get(audience);
-        return to !== undefined && to.inFlight + waitingAt(to) > PRESSURE;
+        return to !== undefined && to.inFlight + waitingAt(to) > BACKPRESSURE_THRESHOLD;
       },
       attach: (at, receive) => {
         this.#endpoint(at).receive = receive;
@@ -202,7 +202,7 @@ export class SimNetwork {
     }
     const frame: Frame = { from, to, priority, line, envelopes: [envelope] };
     from.filling[line] = frame;
-    this.#timeline.post(this.#timeline.now, this.#leave, frame);
+    this.#timeline.post(this.#timeline.now, this.#onFrameDue, frame);
   }
 
   #sendFrame(frame: Frame): void {
@@ -220,10 +220,10 @@ export class SimNetwork {
     if (at < 0) return;
     let sealed = this.#wire.seal(envelopes, from.address, to.address);
     const { damage } = faults;
-    if (damage > 0 && this.#random.chance(damage)) sealed = this.#wire.damage(sealed, this.#damage);
+    if (damage > 0 && this.#random.chance(damage)) sealed = this.#wire.damage(sealed, this.#damageRandom);
     const messages = envelopes.length;
     to.inFlight += messages;
-    this.#timeline.post(at, this.#arrive, { to, life: to.life, messages, from: from.index, priority, sealed });
+    this.#timeline.post(at, this.#onFrameArrival, { to, life: to.life, messages, from: from.index, priority, sealed });
   }
 
   /**
@@ -241,11 +241,11 @@ export class SimNetwork {
       return -1;
     }
     let at = Math.max(this.#timeline.now, this.#clogged[link]!) + 1 + this.#random.below(faults.messageDelayMax);
-    const lasts = (this.#lastAt[from] ??= new Float64Array(ENDPOINTS_MAX * (PRIORITIES + 1)));
-    const last = to * (PRIORITIES + 1) + (lane === 0 ? PRIORITIES : priority);
+    const lastArrivals = (this.#lastAt[from] ??= new Float64Array(ENDPOINTS_MAX * (PRIORITIES + 1)));
+    const slot = to * (PRIORITIES + 1) + (lane === 0 ? PRIORITIES : priority);
     if (faults.reorder > 0 && this.#random.chance(faults.reorder)) return at + this.#random.below(faults.messageDelayMax + 1);
-    at = Math.max(at, lasts[last]!);
-    lasts[last] = at;
+    at = Math.max(at, lastArrivals[slot]!);
+    lastArrivals[slot] = at;
     return at;
   }
 

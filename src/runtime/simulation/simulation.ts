@@ -81,11 +81,11 @@ export class Simulation {
   readonly #crashWhen: ((step: string) => boolean) | null;
   readonly #crashes: Random;
   readonly #keepTrace: boolean;
-  #calm = false;
+  #isStormOver = false;
   readonly #eventDigests = new Digests();
   readonly #subjectDigests = new Digests();
-  #low = 0x811c9dc5;
-  #high = 0xcbf29ce4;
+  #hashLow = 0x811c9dc5;
+  #hashHigh = 0xcbf29ce4;
   #hosts = 0;
   #events = 0;
   #steps = 0;
@@ -96,8 +96,8 @@ export class Simulation {
     this.random = seededRandom(options.seed);
     this.#crashAtStep = options.crashAtStep ?? null;
     this.#crashWhen = options.crashWhen ?? null;
-    const chosen = this.#crashAtStep !== null || this.#crashWhen !== null;
-    const drawn = !chosen ? drawFaults(this.random.stream('faults')) : NO_FAULTS;
+    const hasChosenCrash = this.#crashAtStep !== null || this.#crashWhen !== null;
+    const drawn = !hasChosenCrash ? drawFaults(this.random.stream('faults')) : NO_FAULTS;
     this.#storm = { ...drawn, ...options.faults };
     this.#crashes = this.random.stream('crashes');
     this.#keepTrace = options.trace === true;
@@ -109,7 +109,7 @@ export class Simulation {
 
   /** The fault rates currently in effect. */
   get faults(): Faults {
-    return this.#calm ? NO_FAULTS : this.#storm;
+    return this.#isStormOver ? NO_FAULTS : this.#storm;
   }
 
   get stormFaults(): Faults {
@@ -129,12 +129,12 @@ export class Simulation {
   }
 
   get hash(): string {
-    return toHex32(this.#high) + toHex32(this.#low);
+    return toHex32(this.#hashHigh) + toHex32(this.#hashLow);
   }
 
   /** Ends the storm: no more faults are injected. */
   calm(): void {
-    this.#calm = true;
+    this.#isStormOver = true;
   }
 
   /** Registers a host, and returns the number that identifies it in events. */
@@ -153,11 +153,14 @@ export class Simulation {
     const eventDigest = this.#eventDigests.get(event);
     const subjectDigest = subject === '' ? 0 : this.#subjectDigests.get(subject);
     const where = (host << 16) ^ second;
-    this.#low = mixLow(mixLow(mixLow(mixLow(mixLow(this.#low, time), eventDigest), subjectDigest), first | 0), where);
-    this.#high = mixHigh(mixHigh(mixHigh(mixHigh(mixHigh(this.#high, time), eventDigest), subjectDigest), first | 0), where);
+    this.#hashLow = mixLow(mixLow(mixLow(mixLow(mixLow(this.#hashLow, time), eventDigest), subjectDigest), first | 0), where);
+    this.#hashHigh = mixHigh(
+      mixHigh(mixHigh(mixHigh(mixHigh(this.#hashHigh, time), eventDigest), subjectDigest), first | 0),
+      where,
+    );
     if (digest !== 0) {
-      this.#low = mixLow(this.#low, digest);
-      this.#high = mixHigh(this.#high, digest);
+      this.#hashLow = mixLow(this.#hashLow, digest);
+      this.#hashHigh = mixHigh(this.#hashHigh, digest);
     }
     if (!this.#keepTrace) return;
     // Keep single-host traces readable: the host number and digest are needed only to compare multi-host traces.

@@ -202,8 +202,8 @@ export class SimStore implements Store, Ledger {
   readonly #disk: SimDisk;
   readonly #commitDelayMax: () => Millis;
   readonly #commitFailed: () => number;
-  readonly #torn: () => number;
-  readonly #flip: () => number;
+  readonly #tearProbability: () => number;
+  readonly #flipProbability: () => number;
   #open = false;
   /** Once set, every commit fails with this error until the store is reopened. */
   #failure: StoreError | null = null;
@@ -213,10 +213,10 @@ export class SimStore implements Store, Ledger {
   #sequence = 0;
   #durable = 0;
   #lastDurableAt: Millis = 0;
-  readonly #due = (generation: number): void => {
-    if (generation === this.#generation && this.#pending.length > 0) this.#settle();
+  readonly #onCommitDue = (generation: number): void => {
+    if (generation === this.#generation && this.#pending.length > 0) this.#completeOldestCommit();
   };
-  #hashed: LedgerEntry[] = [];
+  #hashedEntries: LedgerEntry[] = [];
   #range = new MerkleRange(sha256);
 
   constructor(options: SimStoreOptions) {
@@ -228,8 +228,8 @@ export class SimStore implements Store, Ledger {
     this.#disk = options.disk ?? new SimDisk();
     this.#commitDelayMax = options.commitDelayMax ?? (() => 1);
     this.#commitFailed = options.commitFailed ?? (() => 0);
-    this.#torn = options.torn ?? (() => 0);
-    this.#flip = options.flip ?? (() => 0);
+    this.#tearProbability = options.torn ?? (() => 0);
+    this.#flipProbability = options.flip ?? (() => 0);
   }
 
   /** The number of commits issued but not yet acknowledged. */
@@ -296,12 +296,12 @@ export class SimStore implements Store, Ledger {
     this.#pending.push({ commit, incarnation: this.#disk.incarnation, done });
     const at = Math.max(this.#lastDurableAt, this.#timeline.now + 1 + this.#random.below(this.#commitDelayMax()));
     this.#lastDurableAt = at;
-    this.#timeline.post(at, this.#due, this.#generation);
+    this.#timeline.post(at, this.#onCommitDue, this.#generation);
   }
 
   close(done: () => void): void {
     // Finish the pending commits first, as a real store does.
-    while (this.#pending.length > 0) this.#settle();
+    while (this.#pending.length > 0) this.#completeOldestCommit();
     this.#open = false;
     if (this.#disk.holder === this) this.#disk.holder = null;
     this.#timeline.after(0, done);
@@ -309,8 +309,8 @@ export class SimStore implements Store, Ledger {
 
   read(index: number, max: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void {
     assert(max >= 1 && max <= READ_MAX, `a read takes 1 to ${READ_MAX} ledger entries, not ${max}`);
-    this.#hash();
-    const entries = this.#hashed
+    this.#hashNewEntries();
+    const entries = this.#hashedEntries
       .slice(index, index + max)
       .map((entry) => (this.#disk.erased.has(entry.index) ? { ...entry, body: null } : entry));
     this.#timeline.after(0, () => done(null, entries));
@@ -318,8 +318,8 @@ export class SimStore implements Store, Ledger {
 
   /** Simulates a crash. Pending callbacks never fire. Acknowledged commits survive unless `kind` is worse than `survives`. */
   crash(kind: CrashKind = 'process-kill'): void {
-    this.#dropPending(this.#torn());
-    const flip = this.#flip();
+    this.#dropPending(this.#tearProbability());
+    const flip = this.#flipProbability();
     if (flip > 0 && this.#random.chance(flip)) this.#disk.flip(this.#random);
     if (this.#disk.holder === this) this.#disk.holder = null;
     if (SEVERITY[kind] <= SEVERITY[this.survives]) return;
@@ -329,14 +329,14 @@ export class SimStore implements Store, Ledger {
       `the disk of host ${this.#host} keeps no log, and a ${kind} is worse than the ${this.survives} that it survives`,
     );
     this.#disk.cut(this.#random.below(log.length + 1));
-    this.#hashed = [];
+    this.#hashedEntries = [];
     this.#range = new MerkleRange(sha256);
   }
 
   /** Returns all durable ledger entries. */
   entries(): readonly LedgerEntry[] {
-    this.#hash();
-    return this.#hashed.map((entry) => (this.#disk.erased.has(entry.index) ? { ...entry, body: null } : entry));
+    this.#hashNewEntries();
+    return this.#hashedEntries.map((entry) => (this.#disk.erased.has(entry.index) ? { ...entry, body: null } : entry));
   }
 
   /** Returns all durable records, sorted as `open` returns them. */
@@ -347,7 +347,7 @@ export class SimStore implements Store, Ledger {
   }
 
   /** Completes the oldest pending commit, which either becomes durable or gets an injected failure. */
-  #settle(): void {
+  #completeOldestCommit(): void {
     const { commit, incarnation, done } = this.#pending.shift()!;
     if (this.#failure === null && this.#random.chance(this.#commitFailed()))
       this.#failure = new StoreError('failed', `commit ${commit.sequence} of host ${this.#host} failed: open the store again`);
@@ -365,9 +365,9 @@ export class SimStore implements Store, Ledger {
 
   /** Drops the pending commits, after applying a random prefix of them. With the probability `torn`, the next one is torn. */
   #dropPending(torn = 0): void {
-    const reached = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
-    for (const { commit, incarnation } of this.#pending.slice(0, reached)) this.#disk.apply(commit, incarnation);
-    const next = this.#failure === null ? this.#pending[reached] : undefined;
+    const writtenCount = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
+    for (const { commit, incarnation } of this.#pending.slice(0, writtenCount)) this.#disk.apply(commit, incarnation);
+    const next = this.#failure === null ? this.#pending[writtenCount] : undefined;
     if (torn > 0 && next !== undefined && this.#random.chance(torn)) this.#disk.tear(next.commit, next.incarnation, this.#random);
     this.#generation += 1;
     this.#pending = [];
@@ -376,8 +376,8 @@ export class SimStore implements Store, Ledger {
   }
 
   /** Computes the Merkle hashes of the ledger entries that were committed since the last call. */
-  #hash(): void {
-    for (let index = this.#hashed.length; index < this.#disk.sealed.length; index++) {
+  #hashNewEntries(): void {
+    for (let index = this.#hashedEntries.length; index < this.#disk.sealed.length; index++) {
       const { body: text, commit, incarnation, kind, id, causation, time } = this.#disk.sealed[index]!;
       const body = utf8(text);
       const header = encodeLedgerHeader({
@@ -394,7 +394,7 @@ export class SimStore implements Store, Ledger {
       });
       const bodyHash = sha256(body);
       const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
-      this.#hashed.push({ index, header, bodyHash, body, leaf, nodes: concat(...this.#range.append(leaf)) });
+      this.#hashedEntries.push({ index, header, bodyHash, body, leaf, nodes: concat(...this.#range.append(leaf)) });
     }
   }
 }

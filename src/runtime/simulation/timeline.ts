@@ -20,25 +20,25 @@ interface OverflowBucket {
   tail: number;
 }
 
-const RING = 8192; // about eight seconds, which covers a fleet's heartbeats, retries and leases
-const MASK = RING - 1;
+const RING_SIZE = 8192; // about eight seconds, which covers a fleet's heartbeats, retries and leases
+const MASK = RING_SIZE - 1;
 const INITIAL_SLOTS = 256;
 
 export class Timeline {
   #now: Millis = 0;
   #pending = 0;
-  readonly #heads = new Int32Array(RING).fill(-1);
-  readonly #tails = new Int32Array(RING);
+  readonly #heads = new Int32Array(RING_SIZE).fill(-1);
+  readonly #tails = new Int32Array(RING_SIZE);
   /** One bit for each non-empty bucket. */
-  readonly #full = new Int32Array(RING / 32);
+  readonly #nonEmptyBuckets = new Int32Array(RING_SIZE / 32);
   /** For each slot, the next slot in its bucket or in the free list, or -1 at the end. */
   #next = new Int32Array(INITIAL_SLOTS);
   /** Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the slot's next event. */
   #generations = new Int32Array(INITIAL_SLOTS);
-  readonly #runs: (Run | null)[] = [];
+  readonly #callbacks: (Run | null)[] = [];
   readonly #arguments: unknown[] = [];
   #slots = 0;
-  #free = -1;
+  #firstFreeSlot = -1;
   readonly #later = new Map<Millis, OverflowBucket>();
   /** A binary heap of the times in `#later`. They are distinct, so ties cannot occur. */
   readonly #laterTimes: Millis[] = [];
@@ -68,8 +68,8 @@ export class Timeline {
 
   /** Cancels an event. Only for use by `Handle`. */
   callOff(slot: number, generation: number): void {
-    if (this.#generations[slot] !== generation || this.#runs[slot] === null) return;
-    this.#runs[slot] = null;
+    if (this.#generations[slot] !== generation || this.#callbacks[slot] === null) return;
+    this.#callbacks[slot] = null;
     this.#arguments[slot] = undefined;
     this.#pending -= 1;
   }
@@ -84,14 +84,14 @@ export class Timeline {
       const slot = this.#heads[bucket]!;
       const next = this.#next[slot]!;
       this.#heads[bucket] = next;
-      if (next < 0) this.#full[bucket >> 5]! &= ~(1 << (bucket & 31));
-      const run = this.#runs[slot]!;
+      if (next < 0) this.#nonEmptyBuckets[bucket >> 5]! &= ~(1 << (bucket & 31));
+      const run = this.#callbacks[slot]!;
       const argument = this.#arguments[slot] as never;
       this.#arguments[slot] = undefined;
-      this.#runs[slot] = null;
+      this.#callbacks[slot] = null;
       this.#generations[slot]! += 1;
-      this.#next[slot] = this.#free;
-      this.#free = slot;
+      this.#next[slot] = this.#firstFreeSlot;
+      this.#firstFreeSlot = slot;
       if (run === null) continue;
       this.#pending -= 1;
       run(argument);
@@ -109,19 +109,19 @@ export class Timeline {
   #post(time: Millis, run: Run, argument: unknown): number {
     if (!Number.isSafeInteger(time) || time < this.#now)
       assert(false, `an event cannot happen at ${time} ms, it is ${this.#now} ms`);
-    let slot = this.#free;
+    let slot = this.#firstFreeSlot;
     if (slot >= 0) {
-      this.#free = this.#next[slot]!;
+      this.#firstFreeSlot = this.#next[slot]!;
     } else {
       slot = this.#slots;
       this.#slots += 1;
       if (slot === this.#next.length) this.#grow();
     }
-    this.#runs[slot] = run;
+    this.#callbacks[slot] = run;
     this.#arguments[slot] = argument;
     this.#next[slot] = -1;
     this.#pending += 1;
-    if (time - this.#now < RING) {
+    if (time - this.#now < RING_SIZE) {
       this.#link(time, slot, slot);
     } else {
       const later = this.#later.get(time);
@@ -141,7 +141,7 @@ export class Timeline {
     const bucket = time & MASK;
     if (this.#heads[bucket]! < 0) {
       this.#heads[bucket] = head;
-      this.#full[bucket >> 5]! |= 1 << (bucket & 31);
+      this.#nonEmptyBuckets[bucket >> 5]! |= 1 << (bucket & 31);
     } else {
       this.#next[this.#tails[bucket]!] = head;
     }
@@ -155,13 +155,13 @@ export class Timeline {
   #nextTime(): Millis {
     const start = this.#now & MASK;
     const first = start >> 5;
-    let word = this.#full[first]! & (-1 << (start & 31));
-    for (let step = 0; step <= RING / 32; step++) {
+    let word = this.#nonEmptyBuckets[first]! & (-1 << (start & 31));
+    for (let step = 0; step <= RING_SIZE / 32; step++) {
       if (word !== 0) {
-        const bucket = (((first + step) & (RING / 32 - 1)) << 5) | (31 - Math.clz32(word & -word));
+        const bucket = (((first + step) & (RING_SIZE / 32 - 1)) << 5) | (31 - Math.clz32(word & -word));
         return this.#now + ((bucket - start) & MASK);
       }
-      word = this.#full[(first + step + 1) & (RING / 32 - 1)]!;
+      word = this.#nonEmptyBuckets[(first + step + 1) & (RING_SIZE / 32 - 1)]!;
     }
     return this.#laterTimes[0] ?? -1;
   }
@@ -170,7 +170,7 @@ export class Timeline {
   #advanceTo(time: Millis): void {
     this.#now = time;
     const heap = this.#laterTimes;
-    while (heap.length > 0 && heap[0]! - time < RING) {
+    while (heap.length > 0 && heap[0]! - time < RING_SIZE) {
       const at = heap[0]!;
       const { head, tail } = this.#later.get(at)!;
       this.#later.delete(at);

@@ -49,7 +49,7 @@ export function fleetSkills({ contracts }: MessageClient): AgentSkill[] {
 export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): A2ARequestHandler {
   const requestSignal = ({ user }: ServerCallContext): AbortSignal => (user as Caller).signal;
   const isOpen = ({ state }: MessageState): boolean => state === 'pending' || state === 'held';
-  const translate = (error: unknown): never => {
+  const throwAsA2aError = (error: unknown): never => {
     if (!(error instanceof SkeinError)) throw new sdk.A2AError('internal error');
     if (error.code === 'not-found') throw new sdk.TaskNotFoundError(error.message);
     throw new (/^(?:invalid-|payload-too-large)/.test(error.code) ? sdk.RequestMalformedError : sdk.A2AError)(error.message);
@@ -71,17 +71,17 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     const [type, data] = parseContent(message, message.metadata?.['skill'] ?? metadata?.['skill']);
     // `token` makes the send idempotent, so a client that repeats its `messageId` gets the same task.
     const options = { token: sha256Hex(`a2a ${JSON.stringify(message.messageId)}`), trace: (user as Caller).headers };
-    const id = await client.send(type, data, options).catch(translate);
+    const id = await client.send(type, data, options).catch(throwAsA2aError);
     return message.contextId ? `${id}.${Buffer.from(message.contextId).toString('base64url')}` : id;
   }
 
   // Returns the contract type that `skill` names, and the message's data. `skill` may be omitted if there is only one contract.
   function parseContent({ parts }: Message, skill: unknown): readonly [type: string, data: unknown] {
     const all = [...client.contracts];
-    const named = skill === undefined ? all : all.filter(([id, { type }]) => skill === id || skill === type);
-    if (named.length !== 1)
+    const matchingContracts = skill === undefined ? all : all.filter(([id, { type }]) => skill === id || skill === type);
+    if (matchingContracts.length !== 1)
       throw new sdk.RequestMalformedError(`set metadata.skill to one of: ${all.map(([id]) => id).join(', ')}`);
-    const { type, schema } = named[0]![1];
+    const { type, schema } = matchingContracts[0]![1];
     const content = parts.length === 1 ? parts[0]!.content : undefined;
     const isText = content?.$case === 'text' && (schema as { readonly type?: unknown }).type === 'string';
     if (content?.$case === 'data' || isText) return [type, content.value];
@@ -127,7 +127,7 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
         yield { payload: { $case: 'statusUpdate', value: { ...about, status } } };
       }
     } catch (error) {
-      if (!signal.aborted) translate(error);
+      if (!signal.aborted) throwAsA2aError(error);
     }
   }
 
@@ -142,7 +142,7 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
         for await (last of client.watch(last.id, requestSignal(context), waitMs)) if (last.state === 'held') break;
       } catch (error) {
         // After any error but `not-found`, the message is still stored, so return the task: the client needs its id.
-        if (error instanceof SkeinError && error.code === 'not-found') translate(error);
+        if (error instanceof SkeinError && error.code === 'not-found') throwAsA2aError(error);
       }
       return toTask(id, last);
     },
@@ -151,15 +151,15 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       yield* stream(id, { id: messageIdFromTask(id), state: 'pending' }, requestSignal(context));
     },
     async *resubscribe({ id }, context) {
-      const current = await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate);
+      const current = await client.state(messageIdFromTask(id), requestSignal(context)).catch(throwAsA2aError);
       if (!isOpen(current)) throw new sdk.UnsupportedOperationError('the task has ended: get it instead');
       yield* stream(id, current, requestSignal(context));
     },
     getTask: async ({ id }, context) =>
-      toTask(id, await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate)),
+      toTask(id, await client.state(messageIdFromTask(id), requestSignal(context)).catch(throwAsA2aError)),
     async cancelTask({ id }, context) {
-      const before = await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate);
-      const after = isOpen(before) ? await client.cancel(before.id, requestSignal(context)).catch(translate) : before;
+      const before = await client.state(messageIdFromTask(id), requestSignal(context)).catch(throwAsA2aError);
+      const after = isOpen(before) ? await client.cancel(before.id, requestSignal(context)).catch(throwAsA2aError) : before;
       if (isOpen(after) || after.state === 'cancelled') return toTask(id, after);
       throw new sdk.TaskNotCancelableError('the task has ended');
     },

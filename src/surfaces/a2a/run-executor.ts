@@ -53,15 +53,15 @@ export class DurableTaskStore implements TaskStore {
     for (const [key, value] of this.#records.before) {
       const task = this.#sdk.Task.fromJSON(value);
       const at = Date.parse(task.status?.timestamp ?? '');
-      if (this.#isOver(task) && !(at > Date.now() - RETENTION_MS)) await this.#records.put(key, null);
+      if (this.#isFinished(task) && !(at > Date.now() - RETENTION_MS)) await this.#records.put(key, null);
       else await this.#memory.save(task, new this.#sdk.ServerCallContext());
-      if (!this.#isOver(task)) unfinishedTasks.push(task);
+      if (!this.#isFinished(task)) unfinishedTasks.push(task);
     }
     const arrivalKey = ({ metadata }: Task): string => String(metadata?.['came']);
     return unfinishedTasks.toSorted((a, b) => (arrivalKey(a) < arrivalKey(b) ? -1 : 1));
   }
 
-  #isOver({ status }: Task): boolean {
+  #isFinished({ status }: Task): boolean {
     const { TaskState } = this.#sdk;
     return status?.state !== TaskState.TASK_STATE_SUBMITTED && status?.state !== TaskState.TASK_STATE_WORKING;
   }
@@ -93,7 +93,7 @@ export class RunExecutor implements AgentExecutor {
   readonly #options: RunExecutorOptions;
   /** The running task and the queued ones, by id. */
   readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
-  #last: Promise<unknown> = Promise.resolve();
+  #queueTail: Promise<unknown> = Promise.resolve();
   #isEnding = false;
 
   constructor(options: RunExecutorOptions) {
@@ -134,8 +134,8 @@ export class RunExecutor implements AgentExecutor {
       const { began, run } = (metadata ?? {}) as { readonly began?: RunStart; readonly run?: string };
       const begin = async (signal: AbortSignal): Promise<Call> => {
         signal.addEventListener('abort', () => stop(began?.by ?? null));
-        const known = run ?? (began === undefined ? null : await this.#findStartedRun(id, began, publisher));
-        return known === null ? this.#start(id, taskText, publisher) : this.#continueRun(known, publisher);
+        const existingRun = run ?? (began === undefined ? null : await this.#findStartedRun(id, began, publisher));
+        return existingRun === null ? this.#start(id, taskText, publisher) : this.#continueRun(existingRun, publisher);
       };
       // Report errors as the SDK's handler does for a task that it started.
       const failed = (error: Error): Promise<void> => publisher.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
@@ -158,12 +158,12 @@ export class RunExecutor implements AgentExecutor {
   async #enqueue(id: string, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const cancel = new AbortController();
     const { signal } = cancel;
-    const done = Promise.race([this.#last, once(signal, 'abort')]).then(async () => {
+    const done = Promise.race([this.#queueTail, once(signal, 'abort')]).then(async () => {
       if (!this.#isEnding && !signal.aborted) await this.#runTask(signal, publisher, begin);
       if (signal.aborted) await publisher.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
     });
     this.#tasks.set(id, { done, cancel });
-    this.#last = this.#last.then(() => done).catch(() => {});
+    this.#queueTail = this.#queueTail.then(() => done).catch(() => {});
     try {
       await done;
     } finally {
@@ -210,11 +210,11 @@ export class RunExecutor implements AgentExecutor {
     const at = new Date().toISOString();
     // The child reads its task from stdin, and gets it only after the child's identity is stored. So a server crash before that
     // point leaves no run, and after it `#findStartedRun` can find the run.
-    const piped = async (by: ProcessIdentity | null): Promise<string> => {
+    const taskInput = async (by: ProcessIdentity | null): Promise<string> => {
       await publisher.working('', { began: { at, by } });
       return encodeTasks([taskText], [runTaskId(id)]);
     };
-    return publisher.follow(calls.start(['run', '-', ...flags], publisher.onRunEvent, piped));
+    return publisher.follow(calls.start(['run', '-', ...flags], publisher.onRunEvent, taskInput));
   }
 
   /**
@@ -223,7 +223,7 @@ export class RunExecutor implements AgentExecutor {
    */
   async #findStartedRun(id: string, { at, by }: RunStart, publisher: TaskPublisher): Promise<string | null> {
     for (let polls = 0; ; polls++) {
-      const mayBegin = by !== null && isAlive(by); // checked first: the child may start its run and exit while the runs are read
+      const mayStillStart = by !== null && isAlive(by); // checked first: the child may start its run and exit while the runs are read
       const { runs = [] } = (await this.#runCommand(['runs'])) as {
         readonly runs?: readonly { run: string; startedAt: string }[];
       };
@@ -232,7 +232,7 @@ export class RunExecutor implements AgentExecutor {
         const { tasks = [] } = (await this.#runCommand(['runs', 'show', run])) as Partial<RunSummary>;
         if (tasks.some((task) => task.id === runTaskId(id))) return run;
       }
-      if (!mayBegin) return null;
+      if (!mayStillStart) return null;
       if (polls === 0) await publisher.working('waiting for the run that was started before the server restarted');
       await sleep(POLL_MS, undefined, { ref: false });
     }
@@ -242,13 +242,15 @@ export class RunExecutor implements AgentExecutor {
   async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     // Passed again on a resume; a run stores its other limits itself.
-    const day = flags.filter((flag) => flag.startsWith('--max-cost-day='));
+    const dailyLimitFlags = flags.filter((flag) => flag.startsWith('--max-cost-day='));
     await publisher.working(`resuming run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#runCommand(['status', run])) as { state?: string; summary?: RunSummary };
       if (state !== 'live') {
         const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
-        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...day], publisher.onRunEvent);
+        return isOver
+          ? calls.start(['runs', 'show', run])
+          : calls.start(['resume', run, ...dailyLimitFlags], publisher.onRunEvent);
       }
       await sleep(POLL_MS, undefined, { ref: false });
     }

@@ -32,7 +32,7 @@ export type A2aOptions = (RunOptions | { readonly fleet: MessageClient }) & {
   readonly token: string;
 };
 
-type Sdk = NonNullable<Awaited<ReturnType<typeof load>>>;
+type Sdk = NonNullable<Awaited<ReturnType<typeof loadSdk>>>;
 
 /** Executes the tasks. `start` returns the number of unfinished tasks that it resumes. */
 interface Backend {
@@ -51,7 +51,7 @@ export interface A2aServer {
 
 export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>> {
   const { host, port, publicUrl, token } = options;
-  const sdk = await load();
+  const sdk = await loadSdk();
   if (sdk === null) {
     const what = 'skein a2a needs the package @a2a-js/sdk, which is not installed';
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @a2a-js/sdk@1' } };
@@ -60,7 +60,7 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
   const backend: Outcome<Backend> =
     'fleet' in options
       ? { ok: true, value: { handler: fleetHandler(sdk, options.fleet, card), start: async () => 0, close: async () => {} } }
-      : await openRuns(sdk, options, card);
+      : await openRunBackend(sdk, options, card);
   if (!backend.ok) return backend;
   const app = new Hono<{ Bindings: HttpBindings }>();
   const isAuthenticated = ({ headers }: IncomingMessage): boolean => hasToken(headers, token);
@@ -113,21 +113,21 @@ export function reachedAt({ headers, socket }: IncomingMessage): string {
 }
 
 /** Creates the backend that executes tasks as runs, and stores them so that they survive a restart. */
-async function openRuns(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
-  const kept = await openSurfaceRecords(repository, 'a2a');
-  if (!kept.ok) return kept;
+async function openRunBackend(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
+  const records = await openSurfaceRecords(repository, 'a2a');
+  if (!records.ok) return records;
   const calls = new Calls(cwd);
-  const tasks = new DurableTaskStore(kept.value, sdk);
+  const tasks = new DurableTaskStore(records.value, sdk);
   const buses = new sdk.DefaultExecutionEventBusManager();
-  const work = new RunExecutor({ sdk, calls, flags: runFlags, tasks, buses });
+  const executor = new RunExecutor({ sdk, calls, flags: runFlags, tasks, buses });
   const close = async (): Promise<void> => {
-    work.end();
+    executor.end();
     await calls.end();
-    await kept.value.close();
+    await records.value.close();
   };
   return {
     ok: true,
-    value: { handler: new sdk.DefaultRequestHandler(card, tasks, work, buses), start: () => work.restore(), close },
+    value: { handler: new sdk.DefaultRequestHandler(card, tasks, executor, buses), start: () => executor.restore(), close },
   };
 }
 
@@ -135,7 +135,7 @@ function refuse(response: ServerResponse, status: number, message: string): void
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(refusal(status, message)));
 }
 
-async function load() {
+async function loadSdk() {
   try {
     const [core, errors, server] = await Promise.all([
       import('@a2a-js/sdk'),

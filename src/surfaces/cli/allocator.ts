@@ -17,7 +17,7 @@ export function restartWithSmallAllocator(): void {
   // manager's IPC channel or a file passed as `<(...)`.
   if (process.connected || [...argv, ...Object.values(env)].some((text) => /\/(?:dev|proc\/self)\/fd\//.test(text!))) return;
   if (process.permission !== undefined) return;
-  const isSized = /--max[-_]semi[-_]space[-_]size/.test([env['NODE_OPTIONS'], ...execArgv].join(' '));
-  const flags = isSized ? execArgv : [YOUNG_GENERATION, ...execArgv];
+  const hasSemiSpaceSize = /--max[-_]semi[-_]space[-_]size/.test([env['NODE_OPTIONS'], ...execArgv].join(' '));
+  const flags = hasSemiSpaceSize ? execArgv : [YOUNG_GENERATION, ...execArgv];
   process.execve?.(execPath, [execPath, ...flags, ...argv.slice(1)], { ...env, GLIBC_TUNABLES: TUNABLES });
 }

@@ -32,8 +32,8 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   if (flags.value.on('help')) return help(name, surface);
   try {
     const handler = await command.load();
-    const ending = Promise.resolve().then(() => handler(flags.value, surface, COMMANDS));
-    return await conclude(surface, wantsJson(surface, flags.value.on('json')), ending);
+    const commandResult = Promise.resolve().then(() => handler(flags.value, surface, COMMANDS));
+    return await conclude(surface, wantsJson(surface, flags.value.on('json')), commandResult);
   } catch (error) {
     const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;

@@ -131,11 +131,13 @@ async function handleRoute(
   const mask = route.role === 'anyone' ? null : maskFor(person, point.context, http.req.param('fleet'));
   const serialize = async (value: unknown): Promise<string> => {
     const json = JSON.stringify(mask === null ? value : await mask(value));
-    const wrong = options.checkResponses === true ? violations(withoutExtraFields(route.response), JSON.parse(json)) : [];
-    if (wrong.length > 0) throw new Error(`the response of ${route.id} violates its schema: ${wrong.join('; ')}`);
+    const schemaViolations =
+      options.checkResponses === true ? violations(withoutExtraFields(route.response), JSON.parse(json)) : [];
+    if (schemaViolations.length > 0)
+      throw new Error(`the response of ${route.id} violates its schema: ${schemaViolations.join('; ')}`);
     return json;
   };
-  const failure = (error: unknown, ended: AbortSignal): string =>
+  const problemEvent = (error: unknown, ended: AbortSignal): string =>
     formatEvent('problem', JSON.stringify(toProblemDetails(error, ended.aborted ? () => {} : options.onError)));
   const stream = (chunks: AsyncIterable<string>): Response =>
     http.body(toResponseStream(chunks, ': heartbeat\n\n'), 200, {
@@ -149,7 +151,7 @@ async function handleRoute(
       try {
         return formatEvent('snapshot', await serialize(await route.handle({ ...request, signal: watched })));
       } catch (error) {
-        return failure(error, watched);
+        return problemEvent(error, watched);
       }
     };
     return stream(
@@ -165,7 +167,7 @@ async function handleRoute(
         for await (const { event, id, data } of result as AsyncIterable<ServerEvent>)
           yield formatEvent(event, data === undefined ? data : await serialize(data), id);
       } catch (error) {
-        if (!signal.aborted) yield failure(error, signal);
+        if (!signal.aborted) yield problemEvent(error, signal);
       }
     })(),
   );

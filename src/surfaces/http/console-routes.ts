@@ -46,7 +46,7 @@ export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint
   app.post('/act', async (http) => {
     const person = await admit(http, 'operator');
     const { args, plan = false } = (await readJson(http, Act)) as { readonly args: string[]; readonly plan?: boolean };
-    return http.json(await act(context, person, args, plan));
+    return http.json(await runCommand(context, person, args, plan));
   });
 }
 
@@ -61,12 +61,12 @@ function cached<T>(ms: number, read: (key: string) => Promise<T>): (key: string)
   };
 }
 
-async function readLiveState(context: ApiContext, runs: readonly RunRow[], wanted: string): Promise<object> {
+async function readLiveState(context: ApiContext, runs: readonly RunRow[], requestedRun: string): Promise<object> {
   const mesh = await liveMesh(context);
   const repository = await context.repository();
   if (repository === null) return { repository: null, mesh, runs: [], run: null, halts: [] };
   const halts = await repository.halts();
-  const chosen = runs.find(({ run }) => run === wanted) ?? runs[0];
+  const chosen = runs.find(({ run }) => run === requestedRun) ?? runs[0];
   const read = chosen === undefined ? null : await readRun(repository, chosen.run, context.surface);
   const run = read?.ok === true ? read.value.summary : null;
   return { repository: repository.repository, mesh, runs, run, halts: halts.ok ? halts.value : [] };
@@ -76,16 +76,16 @@ async function readLiveState(context: ApiContext, runs: readonly RunRow[], wante
  * Runs one command for `POST /act`. `say`, `heal` and `freeze` go to the mesh, and `halt` and `reduce` order a halt of that
  * level.
  */
-async function act(
+async function runCommand(
   context: ApiContext,
   person: Person,
   [verb = '', argument = '']: readonly string[],
   plan: boolean,
 ): Promise<CommandReply> {
-  const place = findProjectRoot(context.surface.cwd);
+  const projectRoot = findProjectRoot(context.surface.cwd);
   // `say` passes on a sentence in plain language. With `tightens`, the sentence may stop work but not resume it.
-  if (verb === 'say') return toCommandReply(await callMesh(place, { verb, text: argument, tightens: true }));
-  if (verb === 'heal' || verb === 'freeze') return toCommandReply(await callMesh(place, { verb, target: argument, plan }));
+  if (verb === 'say') return toCommandReply(await callMesh(projectRoot, { verb, text: argument, tightens: true }));
+  if (verb === 'heal' || verb === 'freeze') return toCommandReply(await callMesh(projectRoot, { verb, target: argument, plan }));
   if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(argument))
     return { ok: false, says: [`the console does not support "${verb}"`], next: 'skein help' };
   const request = {

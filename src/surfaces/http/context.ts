@@ -60,7 +60,7 @@ export function openContext({
     SKEIN_OIDC_CLIENT_SECRET: undefined,
     SKEIN_HOME: home,
   };
-  let commands = 0;
+  let runningCommands = 0;
   let noRepositoryUntil = 0;
   return {
     surface,
@@ -80,8 +80,9 @@ export function openContext({
     async command<T>(person: Person, args: readonly string[], stdin = '') {
       if (args.some((arg) => arg.includes('\0') || arg.length > 30_000))
         throw new ApiError(422, 'invalid-request', 'a value contains a NUL character or is longer than 30,000 characters');
-      if (commands >= COMMANDS_MAX) throw new ApiError(503, 'overloaded', `${COMMANDS_MAX} actions are in progress already`);
-      commands += 1;
+      if (runningCommands >= COMMANDS_MAX)
+        throw new ApiError(503, 'overloaded', `${COMMANDS_MAX} actions are in progress already`);
+      runningCommands += 1;
       try {
         const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_ON_BEHALF_OF: person.name }).document;
         const document = parseJsonOrNull(text) as { readonly schema?: string } | null;
@@ -89,7 +90,7 @@ export function openContext({
         if (document.schema === 'skein.problem.v1') throw problemToApiError(document as unknown as Problem);
         return document as T;
       } finally {
-        commands -= 1;
+        runningCommands -= 1;
       }
     },
     shared: (key, create) => resources.get(`shared ${key}`, create),

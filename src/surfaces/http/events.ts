@@ -30,26 +30,26 @@ export function toResponseStream(
   heartbeatMs = HEARTBEAT_MS,
 ): ReadableStream<Uint8Array> {
   const source = chunks[Symbol.asyncIterator]();
-  let next: IteratorResult<string> | null = null;
+  let arrivedChunk: IteratorResult<string> | null = null;
   let isPulling = false;
   let isCancelled = false;
   let wake = (): void => {};
-  const arrive = (result: IteratorResult<string>): void => {
-    next = result;
+  const onChunk = (result: IteratorResult<string>): void => {
+    arrivedChunk = result;
     wake();
   };
   // Sends the next chunk, or a heartbeat if none arrives in time. After a heartbeat the read from `source` is still pending
   // (`isPulling`), so the next call waits for that read instead of starting another.
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-    if (!isPulling) source.next().then(arrive, () => arrive({ done: true, value: undefined }));
+    if (!isPulling) source.next().then(onChunk, () => onChunk({ done: true, value: undefined }));
     isPulling = true;
-    if (next === null) {
+    if (arrivedChunk === null) {
       const timer = setTimeout(() => wake(), heartbeatMs);
       await new Promise<void>((resolve) => (wake = resolve));
       clearTimeout(timer);
     }
-    const result = next;
-    [next, isPulling] = [null, result === null];
+    const result = arrivedChunk;
+    [arrivedChunk, isPulling] = [null, result === null];
     if (isCancelled) return;
     if (result?.done === true) controller.close();
     else controller.enqueue(Buffer.from(result?.value ?? heartbeat));

@@ -58,16 +58,16 @@ export function fleetMessageMethods(
   return messageMethods(accessTo(fleet, signal), () => Promise.reject(new Error('these methods sign nothing')));
 }
 
-const ROLE_NAMES = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
+const LIST_LABELS = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
 
 /** Resolves a contract's type or short name among the fleet's inputs, outputs or actions. Throws 422 if it is unknown. */
 export async function resolveContractType(
   fleet: FleetConnection,
-  list: keyof typeof ROLE_NAMES,
+  list: keyof typeof LIST_LABELS,
   typeOrName: string,
 ): Promise<string> {
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
-    typeNamed(typeOrName, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);
+    typeNamed(typeOrName, summary[list] ?? [], `${LIST_LABELS[list]} of the fleet ${summary.name}`);
   const known = find(fleet.fleet);
   // If the name is not in the description from when the connection was made, fetch a new description. The nodes of a cluster may
   // have been upgraded since then.
@@ -77,7 +77,7 @@ export async function resolveContractType(
 }
 
 /** A message to send to a fleet, with its options. */
-export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user'> {
+export interface MessageToSend extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user'> {
   /** When to deliver it, in milliseconds since the epoch. */
   readonly at?: number | undefined;
   readonly contract: string;
@@ -95,7 +95,7 @@ export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayM
 /** Sends a message, and resolves once it is durable. Throws 422 if its key or id was already used with different data. */
 export async function sendMessage(
   fleet: FleetConnection,
-  { contract, data, key, ...more }: Sending,
+  { contract, data, key, ...more }: MessageToSend,
   signal: AbortSignal,
 ): Promise<{ readonly id: string; readonly type: string }> {
   const type = await resolveContractType(fleet, 'accepts', contract);

@@ -30,10 +30,10 @@ export function maskFor({ roles }: Person, { deployments }: ApiContext, pathFlee
     };
     // Copies the response recursively. A payload belongs to the fleet that the nearest enclosing `fleet` property names, or else
     // to `pathFleet`.
-    const visit = async (value: unknown, outer: string | undefined): Promise<unknown> => {
-      if (Array.isArray(value)) return Promise.all(value.map((one) => visit(one, outer)));
+    const visit = async (value: unknown, enclosingFleet: string | undefined): Promise<unknown> => {
+      if (Array.isArray(value)) return Promise.all(value.map((one) => visit(one, enclosingFleet)));
       if (!isPlainObject(value)) return value;
-      const fleet = typeof value['fleet'] === 'string' ? value['fleet'] : outer;
+      const fleet = typeof value['fleet'] === 'string' ? value['fleet'] : enclosingFleet;
       const entries = Object.entries(value).map(async ([key, part]) => {
         const isPayload = fleet !== undefined && PAYLOADS.has(key) && mayHaveFields(part);
         return [key, await (isPayload ? hide(part, fleet) : visit(part, fleet))] as const;

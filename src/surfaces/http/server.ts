@@ -19,7 +19,7 @@ const REFUSALS: Readonly<Record<number, string>> = {
   421: 'unknown-host',
   429: 'rate-limited',
 };
-const PROBES: ReadonlySet<string | undefined> = new Set(['/metrics', '/healthz', '/readyz']);
+const PROBE_PATHS: ReadonlySet<string | undefined> = new Set(['/metrics', '/healthz', '/readyz']);
 
 export interface ServeOptions extends ContextOptions, Pick<AppOptions, 'access'>, Partial<Omit<AppOptions, 'access'>> {
   readonly host: string;
@@ -47,8 +47,8 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
       surface.stderr.write(`skein: a request failed: ${error instanceof Error ? error.stack : String(error)}\n`));
   const app = await createApp(context, { ...options, routes, onError, mounts: [mountConsoleRoutes, ...mounts] });
   // Do not replace the global `Request` and `Response`, because a fleet's own code runs in this process.
-  const answer = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
-  const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBES.has(url);
+  const handleRequest = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
+  const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBE_PATHS.has(url);
   // The guard checks the Host and Origin headers, the body size and the request rate before any route runs.
   const guard: GuardOptions = {
     ...access.guard,
@@ -60,7 +60,9 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     refuse,
     onError,
   };
-  const server = createGuardedServer(guard, (request, response) => (isProbe(request.url) ? probes! : answer)(request, response));
+  const server = createGuardedServer(guard, (request, response) =>
+    (isProbe(request.url) ? probes! : handleRequest)(request, response),
+  );
   const listening = await listen(server, options.port, options.host);
   const origin = access.guard.tls === null ? listening.address : listening.address.replace('http:', 'https:');
   return {

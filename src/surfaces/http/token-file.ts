@@ -16,7 +16,7 @@ export function newToken(): string {
  */
 export function programToken(home: string, env: Readonly<Record<string, string | undefined>>): string | null {
   const given = env['SKEIN_API_TOKEN'] ?? '';
-  if (given !== '') return checked(given, 'SKEIN_API_TOKEN');
+  if (given !== '') return validateToken(given, 'SKEIN_API_TOKEN');
   if (!existsSync(home)) return null;
   const path = join(home, TOKEN_FILE);
   try {
@@ -26,23 +26,23 @@ export function programToken(home: string, env: Readonly<Record<string, string |
     if (['EACCES', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) return null;
     throw error;
   }
-  return checked(readFileSync(path, 'utf8').trim(), path);
+  return validateToken(readFileSync(path, 'utf8').trim(), path);
 }
 
 /** Creates the token file atomically, without replacing a token that another server has just created. */
 function create(path: string): void {
-  const draft = `${path}.${process.pid}`;
-  writeFileSync(draft, `${newToken()}\n`, { mode: 0o600, flush: true });
+  const temporaryPath = `${path}.${process.pid}`;
+  writeFileSync(temporaryPath, `${newToken()}\n`, { mode: 0o600, flush: true });
   try {
-    linkSync(draft, path); // if two servers start together, only one link succeeds
+    linkSync(temporaryPath, path); // if two servers start together, only one link succeeds
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') renameSync(draft, path); // not every file system has hard links
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') renameSync(temporaryPath, path); // not every file system has hard links
   } finally {
-    rmSync(draft, { force: true });
+    rmSync(temporaryPath, { force: true });
   }
 }
 
-function checked(token: string, source: string): string {
+function validateToken(token: string, source: string): string {
   if (/^[!-~]{16,}$/.test(token)) return token;
   throw new InvalidOptionError(`the token in ${source} must have at least 16 ASCII characters and no spaces`);
 }

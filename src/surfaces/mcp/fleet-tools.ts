@@ -18,7 +18,7 @@ const KEY = {
   description: 'A repeat with the same key returns the first message, and sends nothing',
 };
 /** The advice that a result gives to the calling model while its message is unfinished. */
-const NEXT: Partial<Record<MessageState['state'], string>> = {
+const NEXT_STEP_ADVICE: Partial<Record<MessageState['state'], string>> = {
   pending: 'It is queued, running, or paused by a halt or a budget. Do not send it again: call get_result.',
   held: 'A person must approve it. Tell the user, and do not approve it yourself or send it again. Call get_result later.',
 };
@@ -44,7 +44,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
   };
   // Waits up to `seconds` for a message to end, and returns its latest state. With `endsAtHold`, it also returns as soon as the
   // message is held for approval.
-  const follow = async (id: string, seconds: number, signal: AbortSignal, endsAtHold: boolean): Promise<MessageState> => {
+  const awaitState = async (id: string, seconds: number, signal: AbortSignal, endsAtHold: boolean): Promise<MessageState> => {
     let last: MessageState = { id, state: 'pending' };
     for await (last of client.watch(id, signal, seconds * 1000)) if (endsAtHold && last.state === 'held') break;
     return last;
@@ -52,7 +52,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
   const send = async (type: string, input: Input, { mcpReq: { signal, _meta: trace } }: ServerContext): Promise<MessageState> => {
     const { data, idempotency_key: key, wait_s: seconds = WAIT_S } = input;
     const id = await client.send(type, data, { key, trace });
-    return follow(id, seconds, signal, true).catch(async (error: unknown) => {
+    return awaitState(id, seconds, signal, true).catch(async (error: unknown) => {
       if (error instanceof SkeinError && error.code === 'not-found') throw error;
       // If the client cancels its call, it never learns the message's id. Without an idempotency key it could not find the
       // message again, so cancel the message too.
@@ -62,7 +62,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
     });
   };
   for (const [name, { type, schema, resultSchema, roles }] of client.contracts) {
-    const about = (schema as { readonly description?: string }).description ?? '';
+    const contractDescription = (schema as { readonly description?: string }).description ?? '';
     // The schema of the result. It may also be null, unless an agent offers the contract to answer requests.
     const result =
       resultSchema === null
@@ -70,16 +70,17 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
         : roles.includes('offer')
           ? resultSchema
           : { anyOf: [rebaseSchema(resultSchema, '/anyOf/0'), { type: 'null' }] };
-    const takes = (data: unknown): object =>
+    const inputSchemaFor = (data: unknown): object =>
       closedObject({ data: rebaseSchema(data, '/properties/data'), idempotency_key: KEY, wait_s: WAIT }, 'data');
     mcp.registerTool(
       toolName(`send_${name}`),
       {
-        description: `Sends ${type} to the agents of the fleet ${client.fleet}, and returns its result or state. ${about}`.trim(),
-        inputSchema: toolSchema(takes, schema),
+        description:
+          `Sends ${type} to the agents of the fleet ${client.fleet}, and returns its result or state. ${contractDescription}`.trim(),
+        inputSchema: toolSchema(inputSchemaFor, schema),
         outputSchema: toolSchema(stateSchema, result),
       },
-      (input, context) => answer(send(type, input as Input, context)),
+      (input, context) => toToolResult(send(type, input as Input, context)),
     );
   }
   mcp.registerTool(
@@ -90,7 +91,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
       outputSchema: toolSchema(stateSchema),
       annotations: { readOnlyHint: true },
     },
-    (input, { mcpReq }) => answer(follow((input as Input).id, (input as Input).wait_s ?? WAIT_S, mcpReq.signal, false)),
+    (input, { mcpReq }) => toToolResult(awaitState((input as Input).id, (input as Input).wait_s ?? WAIT_S, mcpReq.signal, false)),
   );
   mcp.registerTool(
     'cancel_message',
@@ -100,15 +101,15 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
       outputSchema: toolSchema(stateSchema),
       annotations: { idempotentHint: true },
     },
-    (input, { mcpReq }) => answer(client.cancel((input as Input).id, mcpReq.signal)),
+    (input, { mcpReq }) => toToolResult(client.cancel((input as Input).id, mcpReq.signal)),
   );
 }
 
 /** Converts a message's state, or the error in getting it, to a tool result. */
-async function answer(pending: Promise<MessageState>): Promise<CallToolResult> {
+async function toToolResult(pending: Promise<MessageState>): Promise<CallToolResult> {
   try {
     const state = await pending;
-    const structuredContent = { ...state, ...(state.state in NEXT ? { next: NEXT[state.state] } : {}) };
+    const structuredContent = { ...state, ...(state.state in NEXT_STEP_ADVICE ? { next: NEXT_STEP_ADVICE[state.state] } : {}) };
     return { content: [{ type: 'text', text: JSON.stringify(structuredContent) }], structuredContent, isError: 'error' in state };
   } catch (error) {
     return { content: [{ type: 'text', text: errorMessage(error) }], isError: true };

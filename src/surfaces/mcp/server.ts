@@ -36,7 +36,7 @@ export interface McpOptions extends ToolContext {
 /** Starts serving. `close` also stops the commands that are still running. */
 export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
   const { surface, runFlags, fleet, env, attempt = null } = options;
-  const sdk = await load();
+  const sdk = await loadSdk();
   if (sdk === null) {
     const what = 'skein mcp needs the package @modelcontextprotocol/server, which is not installed';
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @modelcontextprotocol/server@2' } };
@@ -61,7 +61,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
           // A tool's `answer` computes its result in this process. `run` and `plan` have none, and start a child process instead.
           const { name, answer: call } = tool;
           if (call === null) return startRun(tool, input, runFlags ?? [], context, calls, env);
-          return answerWith(
+          return documentToToolResult(
             name === 'recall' || name === 'learn' ? serialized(() => call(input, options)) : call(input, options),
           );
         },
@@ -78,7 +78,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
 }
 
 /** Loads the MCP SDK, which is an optional dependency. Returns null if it is not installed. */
-async function load(): Promise<
+async function loadSdk(): Promise<
   (typeof import('@modelcontextprotocol/server') & typeof import('@modelcontextprotocol/server/stdio')) | null
 > {
   try {
@@ -94,7 +94,7 @@ async function load(): Promise<
 }
 
 /** Converts the JSON document of an operation, or its `ProblemError`, to a tool result. */
-async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
+async function documentToToolResult(pending: Promise<unknown>): Promise<CallToolResult> {
   const document = await pending.catch((error: unknown) => {
     if (!(error instanceof ProblemError)) throw error;
     return problemDocument(error.problem);
@@ -103,13 +103,13 @@ async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
 }
 
 /**
- * Runs `skein run` or `skein plan` in a child process with the flags `more`, and reports its lines of progress to the client.
+ * Runs `skein run` or `skein plan` in a child process with the flags `extraFlags`, and reports its lines of progress to the client.
  * Resolves when the command exits. If a run outlasts `wait_s`, this resolves with the run's number, and the run continues.
  */
 async function startRun(
   tool: Tool,
   input: unknown,
-  more: readonly string[],
+  extraFlags: readonly string[],
   { mcpReq: { signal, notify, _meta } }: ServerContext,
   calls: Calls,
   env: NodeJS.ProcessEnv | undefined,
@@ -123,21 +123,21 @@ async function startRun(
       () => {},
     );
   };
-  const call = calls.start([tool.name, ...more, ...(tasks.length > 0 ? ['-'] : [])], onLine, encodeTasks(tasks), env);
+  const call = calls.start([tool.name, ...extraFlags, ...(tasks.length > 0 ? ['-'] : [])], onLine, encodeTasks(tasks), env);
   signal.addEventListener('abort', call.stop, { once: true });
-  if (tool !== RUN_TOOL) return answer(await call.document);
+  if (tool !== RUN_TOOL) return textToToolResult(await call.document);
   const wait = (input as { readonly wait_s?: number }).wait_s ?? WAIT_S;
   const timeout = new Promise<null>((resolve) => setTimeout(resolve, wait * 1000, null).unref());
   const document = await Promise.race([call.document, timeout]);
-  if (document !== null) return answer(document);
+  if (document !== null) return textToToolResult(document);
   signal.removeEventListener('abort', call.stop);
   const run = call.run.then((number) =>
     JSON.stringify({ run: number, state: 'running', next: 'call the status tool for this run' }),
   );
-  return answer(await Promise.race([run, call.document])); // a run that fails to start never gets a number
+  return textToToolResult(await Promise.race([run, call.document])); // a run that fails to start never gets a number
 }
 
-function answer(text: string): CallToolResult {
+function textToToolResult(text: string): CallToolResult {
   return toToolResult(parseJsonOrNull(text), text);
 }
 

@@ -60,7 +60,7 @@ function tool<T extends TObject>(
 }
 
 /** Runs `use` on the state directory or the cluster, whichever `target` refers to. */
-function operate<T>({ location }: ToolContext, target: Target, use: (deployment: Deployment) => Promise<T>): Promise<T> {
+function withTarget<T>({ location }: ToolContext, target: Target, use: (deployment: Deployment) => Promise<T>): Promise<T> {
   return withDeployment(location, target, use);
 }
 
@@ -94,7 +94,7 @@ export const TOOLS: readonly Tool[] = [
     async ({ of = null }, context) =>
       namesMesh(of)
         ? meshStatusDocument(context.location, of)
-        : statusDocument(await operate(context, hostTarget(of), (one) => one.status(of)), context.surface),
+        : statusDocument(await withTarget(context, hostTarget(of), (one) => one.status(of)), context.surface),
   ),
   tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), async (_, { surface }) =>
     runsDocument(await unwrap(await surface.openFleet(surface.cwd)).list()),
@@ -112,7 +112,7 @@ export const TOOLS: readonly Tool[] = [
     'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
     Type.Object({ what: text('Id of a task or a message'), run }, closed),
     async ({ what, run: of = null }, context) =>
-      explanationDocument(what, await operate(context, explainTarget(what, of), (one) => explainSubject(one, what, of))),
+      explanationDocument(what, await withTarget(context, explainTarget(what, of), (one) => explainSubject(one, what, of))),
   ),
   tool(
     'review',
@@ -122,7 +122,7 @@ export const TOOLS: readonly Tool[] = [
     async ({ run: of = null }, context) => {
       // Approval requests may be in a fleet of the cluster, but a run is always in the state directory.
       const target = { reach: of === null || isApprovalId(of) ? 'fleet' : 'directory', subject: of } as const;
-      return reviewDocument(await operate(context, target, (one) => readReview(one, of === null ? [] : [of], [])));
+      return reviewDocument(await withTarget(context, target, (one) => readReview(one, of === null ? [] : [of], [])));
     },
   ),
   tool(
@@ -131,7 +131,7 @@ export const TOOLS: readonly Tool[] = [
     "Checks that a run's signed ledger has not been altered.",
     Type.Object({ run }, closed),
     async ({ run: ledger = null }, context) =>
-      verificationDocument(await operate(context, ledgerTarget(ledger), (one) => one.verify({ ledger }))),
+      verificationDocument(await withTarget(context, ledgerTarget(ledger), (one) => one.verify({ ledger }))),
   ),
   tool(
     'recall',
@@ -176,7 +176,7 @@ export const TOOLS: readonly Tool[] = [
       const { cwd, env } = context.surface;
       const key = env['SKEIN_OPERATOR_KEY'] === undefined ? null : resolve(cwd, env['SKEIN_OPERATOR_KEY']);
       const request = { scope: haltScope(what), level: 'HALTED', reason, key } as const;
-      return haltDocument(await operate(context, haltTarget(request.scope), (one) => orderHalt(one, request)));
+      return haltDocument(await withTarget(context, haltTarget(request.scope), (one) => orderHalt(one, request)));
     },
   ),
 ];

@@ -48,23 +48,28 @@ declare const navigator: { readonly clipboard?: { writeText(text: string): Promi
 export function enhancePage(): void {
   const root = document.documentElement;
   root.classList.add('js');
-  const keys = document.querySelector('#keys');
+  const shortcutsDialog = document.querySelector('#keys');
 
-  const theme = (): void => {
-    const dark = root.dataset.theme ?? (window.matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
-    root.dataset.theme = dark === 'dark' ? 'light' : 'dark';
+  const toggleTheme = (): void => {
+    const currentTheme = root.dataset.theme ?? (window.matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
+    root.dataset.theme = currentTheme === 'dark' ? 'light' : 'dark';
   };
   /**
    * Moves to the next or previous `<article>` of a kind (a change or a rejection). It starts from the focused article, or else
    * from the top of the window.
    */
-  const step = (kind: string, forward: boolean): void => {
+  const moveToArticle = (kind: string, forward: boolean): void => {
     const all = [...document.querySelectorAll(`article[data-kind="${kind}"]`)];
-    const here = all.indexOf(document.activeElement?.closest('article') ?? root);
+    const focusedIndex = all.indexOf(document.activeElement?.closest('article') ?? root);
     // The first article below the sticky header.
-    const below = all.findIndex((each) => each.getBoundingClientRect().top > 60);
-    const start = here >= 0 ? here + (forward ? 1 : -1) : forward ? below : (below < 0 ? all.length : below) - 1;
-    const next = all[start];
+    const firstVisibleIndex = all.findIndex((each) => each.getBoundingClientRect().top > 60);
+    const targetIndex =
+      focusedIndex >= 0
+        ? focusedIndex + (forward ? 1 : -1)
+        : forward
+          ? firstVisibleIndex
+          : (firstVisibleIndex < 0 ? all.length : firstVisibleIndex) - 1;
+    const next = all[targetIndex];
     if (next === undefined) return;
     const folded = next.querySelector('details');
     if (folded !== null) folded.open = true;
@@ -72,26 +77,26 @@ export function enhancePage(): void {
     next.scrollIntoView();
   };
   const actions: Record<string, () => void> = {
-    j: () => step('change', true),
-    k: () => step('change', false),
-    n: () => step('refusal', true),
-    p: () => step('refusal', false),
-    t: theme,
-    '?': () => keys?.showModal(),
+    j: () => moveToArticle('change', true),
+    k: () => moveToArticle('change', false),
+    n: () => moveToArticle('refusal', true),
+    p: () => moveToArticle('refusal', false),
+    t: toggleTheme,
+    '?': () => shortcutsDialog?.showModal(),
   };
   document.addEventListener('keydown', (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const action = Object.hasOwn(actions, event.key) ? actions[event.key] : undefined;
-    if (action === undefined || (keys?.open ?? false)) return;
+    if (action === undefined || (shortcutsDialog?.open ?? false)) return;
     event.preventDefault();
     action();
   });
   document.addEventListener('click', (event) => {
     const button = event.target.closest('button');
     if (button === null) return;
-    if (button.dataset.do === 'theme') theme();
-    if (button.dataset.do === 'keys') keys?.showModal();
-    if (button.dataset.do === 'close') keys?.close();
+    if (button.dataset.do === 'theme') toggleTheme();
+    if (button.dataset.do === 'keys') shortcutsDialog?.showModal();
+    if (button.dataset.do === 'close') shortcutsDialog?.close();
     if (button.dataset.do !== 'copy') return;
     const showLabel = (text: string): void => {
       button.textContent = text;

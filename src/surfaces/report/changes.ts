@@ -34,7 +34,7 @@ const OPEN_MAX = 4; // the most diffs that start expanded
 const LINE_CHARS_MAX = 2000;
 const VIOLATIONS_SHOWN = 4;
 /** How many of the items that a change fixes, such as lint findings, are listed. */
-const CLOSED_SHOWN = 12;
+const FIXED_ITEMS_SHOWN = 12;
 const STEPS_SHOWN = 8;
 const STEP_TYPES: ReadonlySet<string> = new Set(['tool-call', 'denial', 'retry', 'error']);
 const EXCERPT_LINES = 8;
@@ -62,32 +62,32 @@ export function changes(data: ReportData, diffBudget: DiffBudget): Markup {
 }
 
 function change(task: Task, data: ReportData, diffBudget: DiffBudget): Markup {
-  const winner = landedAttempt(task);
-  const files = winner?.files ?? [];
+  const landedBy = landedAttempt(task);
+  const files = landedBy?.files ?? [];
   const added = files.reduce((sum, file) => sum + file.added, 0);
   const removed = files.reduce((sum, file) => sum + file.removed, 0);
   const tries = task.attempts.length > 1 ? `, ${plural(task.attempts.length, 'attempt')}` : '';
   // In a batch of changes, the checks run only on the last commit, which is `checkedAs`.
   const batched = task.checkedAs !== undefined && task.checkedAs !== task.commit;
   // For a task that a goal found: the items that the change fixes, according to the goal's judge (`vet`).
-  const closed = findAttemptRecord(data.view, task.id, winner)?.vet?.closed ?? [];
+  const fixedItems = findAttemptRecord(data.view, task.id, landedBy)?.vet?.closed ?? [];
   const rivals = task.attempts.filter((attempt) => attempt.outcome === 'outscored').map((attempt) => attempt.agent);
   return markup`<article id="${anchor(data, task)}" data-kind="change" tabindex="-1">
     <div class="ahead">${title(task)}<span class="mono dim">${(task.commit ?? '').slice(0, 9)}</span></div>
     <p class="meta">
-      by <b>${short(winner?.agent ?? 'unknown', 80)}</b>${winner?.machine !== undefined && ` on ${short(winner.machine, 80)}`}${tries}, ${plural(winner?.filesTotal ?? 0, 'file')}, +${added}
-      −${removed}${winner?.durationMs != null && `, ${formatDuration(winner.durationMs)}`}${rivals.length > 0 && `, scored higher than ${short([...new Set(rivals)].join(', '), 120)}`}
+      by <b>${short(landedBy?.agent ?? 'unknown', 80)}</b>${landedBy?.machine !== undefined && ` on ${short(landedBy.machine, 80)}`}${tries}, ${plural(landedBy?.filesTotal ?? 0, 'file')}, +${added}
+      −${removed}${landedBy?.durationMs != null && `, ${formatDuration(landedBy.durationMs)}`}${rivals.length > 0 && `, scored higher than ${short([...new Set(rivals)].join(', '), 120)}`}
     </p>
     ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these results are for commit ${task.checkedAs!.slice(0, 9)}, which landed in the same batch.</p>`}
-    <p class="meta">${short(landedStatusText(task), 600)}</p>${renderReasons(task.accepted)}${renderNotes(task)}${renderFlakyChecks(task)}${renderActivity(task, winner, data)}${
-      closed.length > 0 &&
+    <p class="meta">${short(landedStatusText(task), 600)}</p>${renderReasons(task.accepted)}${renderNotes(task)}${renderFlakyChecks(task)}${renderActivity(task, landedBy, data)}${
+      fixedItems.length > 0 &&
       markup`<details>
-        <summary>Fixes ${plural(closed.length, 'item')}</summary>
+        <summary>Fixes ${plural(fixedItems.length, 'item')}</summary>
         <p class="meta mono">
-          ${closed.slice(0, CLOSED_SHOWN).map((item) => markup`${short(item, 300)}<br />`)}${closed.length > CLOSED_SHOWN && `and ${closed.length - CLOSED_SHOWN} more`}
+          ${fixedItems.slice(0, FIXED_ITEMS_SHOWN).map((item) => markup`${short(item, 300)}<br />`)}${fixedItems.length > FIXED_ITEMS_SHOWN && `and ${fixedItems.length - FIXED_ITEMS_SHOWN} more`}
         </p>
       </details>`
-    }${renderDiff(task.commit, winner, data, diffBudget)}
+    }${renderDiff(task.commit, landedBy, data, diffBudget)}
   </article>`;
 }
 
@@ -98,11 +98,11 @@ export function heldChanges(data: ReportData, diffBudget: DiffBudget): Markup | 
   if (held.length === 0) return null;
   const articles = held.slice(0, CHANGES_MAX).map((task) => {
     const attempt = task.attempts.at(-1)!;
-    const which = `${run} ${shellWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
+    const commandArguments = `${run} ${shellWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
     return markup`<article data-kind="change" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">needs review</span></div>
 ${renderReasons(task.needsReview)}${renderNotes(task)}${verdicts(task.verdicts)}${renderFlakyChecks(task)}${renderActivity(task, attempt, data)}${renderDiff(attempt.change, attempt, data, diffBudget)}
-${command(`skein approve ${which}`)}${command(`skein reject ${which} -m REASON`)}</article>`;
+${command(`skein approve ${commandArguments}`)}${command(`skein reject ${commandArguments} -m REASON`)}</article>`;
   });
   return markup`<section id="review"><h2>Needs review <small>${plural(held.length, 'change')}</small></h2>${articles}</section>`;
 }
@@ -195,49 +195,51 @@ interface Refusal {
 /** Renders the rejected attempts. Attempts at one task that were rejected for the same reasons share an article. */
 export function refusals(data: ReportData, diffBudget: DiffBudget): Markup {
   const all = data.summary.tasks.flatMap((task) => {
-    const alike = new Map<string, Attempt[]>();
+    const byReasons = new Map<string, Attempt[]>();
     for (const attempt of task.attempts.filter(wasRefused)) {
       const reasons = JSON.stringify([attempt.outcome, attempt.violations, attempt.failure]);
-      alike.set(reasons, [...(alike.get(reasons) ?? []), attempt]);
+      byReasons.set(reasons, [...(byReasons.get(reasons) ?? []), attempt]);
     }
-    return [...alike.values()].map((attempts): Refusal => ({ task, attempts }));
+    return [...byReasons.values()].map((attempts): Refusal => ({ task, attempts }));
   });
   if (all.length === 0) return markup`<p class="none">No attempts were rejected.</p>`;
   const shown = all.slice(0, REFUSALS_MAX);
   const more = all.length - shown.length;
-  return markup`${shown.map((each) => refusal(each, data, diffBudget))}${more > 0 && markup`<p class="none">${plural(more, 'more rejection')}: see <code>skein runs show ${data.summary.run} --json</code>.</p>`}`;
+  return markup`${shown.map((each) => renderRejection(each, data, diffBudget))}${more > 0 && markup`<p class="none">${plural(more, 'more rejection')}: see <code>skein runs show ${data.summary.run} --json</code>.</p>`}`;
 }
 
 /**
  * Renders one rejection: the rules that the change broke (`violations`), each with the lines of the change that it refers to. If
  * no such lines are found, it shows an excerpt of the checks' output and the whole diff.
  */
-function refusal({ task, attempts }: Refusal, data: ReportData, diffBudget: DiffBudget): Markup {
+function renderRejection({ task, attempts }: Refusal, data: ReportData, diffBudget: DiffBudget): Markup {
   const attempt = attempts.at(-1)!;
   const files = parseCommitDiff(attempt.change, data);
   const failure = findAttemptRecord(data.view, task.id, attempt)?.failure ?? attempt.failure;
   const attemptLabels = attempts.map(
     (each) => markup`attempt ${task.attempts.indexOf(each) + 1} by <b>${short(each.agent, 80)}</b>`,
   );
-  const later = task.state === 'landed' ? markup`<a href="#${anchor(data, task)}">landed later</a>` : `the task is ${task.state}`;
-  const first = attempt.violations.slice(0, VIOLATIONS_SHOWN);
-  const seen = new Set<string>();
-  const reasons = first.map(({ rule, detail }) => {
+  const taskOutcome =
+    task.state === 'landed' ? markup`<a href="#${anchor(data, task)}">landed later</a>` : `the task is ${task.state}`;
+  const shownViolations = attempt.violations.slice(0, VIOLATIONS_SHOWN);
+  const shownExcerpts = new Set<string>();
+  const reasons = shownViolations.map(({ rule, detail }) => {
     const found = excerptFromChange(detail, files);
-    const fresh = found !== null && !seen.has(found.at);
-    if (found !== null) seen.add(found.at);
-    return markup`<p class="meta"><span class="rule">${rule}</span> <b>${short(detail, 400)}</b></p>${fresh && evidence(found)}`;
+    const isNewExcerpt = found !== null && !shownExcerpts.has(found.at);
+    if (found !== null) shownExcerpts.add(found.at);
+    return markup`<p class="meta"><span class="rule">${rule}</span> <b>${short(detail, 400)}</b></p>${isNewExcerpt && renderExcerpt(found)}`;
   });
   const details = attempt.violations.map((violation) => violation.detail);
-  const printed = seen.size > 0 ? null : excerptFromOutput(details, failure);
+  const outputExcerpt = shownExcerpts.size > 0 ? null : excerptFromOutput(details, failure);
   const excerpt = short(failure.trim().split('\n').slice(0, EXCERPT_LINES).join('\n'), EXCERPT_CHARS);
-  const none = attempt.outcome === 'agent-failed' ? 'The agent failed without making a change.' : 'No reason was recorded.';
-  const more = attempt.violations.length - first.length;
+  const noViolationText =
+    attempt.outcome === 'agent-failed' ? 'The agent failed without making a change.' : 'No reason was recorded.';
+  const more = attempt.violations.length - shownViolations.length;
   return markup`<article data-kind="refusal" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">rejected</span></div>
-<p class="meta">${attemptLabels.map((each, i) => markup`${i > 0 && ', '}${each}`)}; ${later}</p>
-${first.length > 0 ? reasons : markup`<p class="meta">${none}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${printed !== null && evidence(printed)}${renderActivity(task, attempt, data)}${attempt === task.attempts.at(-1) && task.next !== undefined && markup`<p class="meta">Next: ${short(task.next, 500)}</p>`}
-${seen.size === 0 && first.length > 0 ? renderDiff(attempt.change, attempt, data, diffBudget) : attempt.change !== null && markup`<details><summary>Diff</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
+<p class="meta">${attemptLabels.map((each, i) => markup`${i > 0 && ', '}${each}`)}; ${taskOutcome}</p>
+${shownViolations.length > 0 ? reasons : markup`<p class="meta">${noViolationText}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${outputExcerpt !== null && renderExcerpt(outputExcerpt)}${renderActivity(task, attempt, data)}${attempt === task.attempts.at(-1) && task.next !== undefined && markup`<p class="meta">Next: ${short(task.next, 500)}</p>`}
+${shownExcerpts.size === 0 && shownViolations.length > 0 ? renderDiff(attempt.change, attempt, data, diffBudget) : attempt.change !== null && markup`<details><summary>Diff</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
 }
 
 function parseCommitDiff(commit: string | null, data: ReportData): readonly FileDiff[] {
@@ -249,7 +251,7 @@ function parseCommitDiff(commit: string | null, data: ReportData): readonly File
  * Renders an excerpt from the source `at`, with the relevant line (`hit`) in bold. `printed` is true for a check's output, and
  * false for diff lines, which keep their `+` or `-` mark.
  */
-function evidence({ at, lines, printed }: Excerpt): Markup {
+function renderExcerpt({ at, lines, printed }: Excerpt): Markup {
   return markup`<pre class="diag"><span class="at">${short(at, 300)}</span>${lines.map(({ text, hit, mark }) => markup`${!printed && `${mark} `}${hit ? markup`<b>${text}</b>` : text}${'\n'}`)}</pre>`;
 }
 

@@ -65,11 +65,12 @@ function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
     if (hunk === null || (mark !== ' ' && mark !== '-' && mark !== '+')) continue;
     if (mark !== '+' && ++before <= 0) hunk.oldStart += 1;
     if (mark !== '-' && ++after <= 0) hunk.newStart += 1;
-    const place = mark === '+' ? after : before;
-    const isBeyond = place > PAGE_LINES + WINDOW_LINES;
+    const lineCount = mark === '+' ? after : before;
+    const isPastLookahead = lineCount > PAGE_LINES + WINDOW_LINES;
     // Stop after the lookahead, but not inside a block of removed lines, because the added lines that pair with them follow it.
-    if (isBeyond && (mark !== '-' || all[at - 1]![0] === '+')) break;
-    if (place > 0 && !isBeyond) hunk.lines.push(all[at + 1]?.[0] === '\\' ? `${line} [no newline at end of file]` : line);
+    if (isPastLookahead && (mark !== '-' || all[at - 1]![0] === '+')) break;
+    if (lineCount > 0 && !isPastLookahead)
+      hunk.lines.push(all[at + 1]?.[0] === '\\' ? `${line} [no newline at end of file]` : line);
   }
   return hunks;
 }

@@ -57,13 +57,13 @@ export function unmarked({ number, text }: Line): Side {
 function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
   if (removed.length === 0 || added.length === 0) return [];
   const words = new WordTable();
-  const [old, now] = [removed.map(({ text }) => words.encode(text)), added.map(({ text }) => words.encode(text))];
+  const [oldLines, newLines] = [removed.map(({ text }) => words.encode(text)), added.map(({ text }) => words.encode(text))];
   const pairs: Pair[] = [];
-  for (let [i, j] = [0, 0]; i < old.length && j < now.length;) {
-    const candidates = now.slice(j, j + WINDOW_LINES);
-    const found = bestPairs(old.slice(i, i + WINDOW_LINES).map((a) => candidates.map((b) => words.similarity(a, b))));
-    const surplus = old.length - i - (now.length - j);
-    const isLast = Math.max(old.length - i, now.length - j) <= WINDOW_LINES;
+  for (let [i, j] = [0, 0]; i < oldLines.length && j < newLines.length;) {
+    const candidates = newLines.slice(j, j + WINDOW_LINES);
+    const found = bestPairs(oldLines.slice(i, i + WINDOW_LINES).map((a) => candidates.map((b) => words.similarity(a, b))));
+    const surplus = oldLines.length - i - (newLines.length - j);
+    const isLast = Math.max(oldLines.length - i, newLines.length - j) <= WINDOW_LINES;
     for (const [a, b] of isLast ? found : found.slice(0, WINDOW_LINES / 2)) pairs.push([i + a, j + b]);
     if (isLast) break;
     if (found.length > 0) [i, j] = [pairs.at(-1)![0] + 1, pairs.at(-1)![1] + 1];

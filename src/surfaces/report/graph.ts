@@ -13,7 +13,7 @@ export interface GraphNode {
   readonly state: 'landed' | 'left' | 'waiting' | 'running';
 }
 
-const NAMED_MAX = 240; // with more tasks, labels are unreadable, so each is drawn as a small cell
+const LABELLED_NODES_MAX = 240; // with more tasks, labels are unreadable, so each is drawn as a small cell
 const EDGES_MAX = 4000; // more edges would only blacken the picture
 /** Node sizes in pixels. `across` and `down` are the gaps between nodes, and `chars` is the length of the label. */
 const BOX = { width: 96, height: 18, across: 58, down: 8, chars: 15 };
@@ -28,13 +28,13 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
   // Node `i` is in column `layer[i]`, at position `row[i]`. `sizes` has the number of nodes in each of the `layers` columns, and
   // `rows` is the largest of them.
   const { layer, row, rows, layers, sizes } = layered(dag);
-  const box = nodes.length <= NAMED_MAX ? BOX : CELL;
+  const box = nodes.length <= LABELLED_NODES_MAX ? BOX : CELL;
   const width = layers * (box.width + box.across) - box.across + 4;
   const height = rows * (box.height + box.down) - box.down + 4;
   const x = (i: number): number => 2 + layer[i]! * (box.width + box.across);
   const y = (i: number): number => 2 + (row[i]! + (rows - sizes[layer[i]!]!) / 2) * (box.height + box.down);
   const onPath = new Set(critical);
-  const steps = new Set(critical.slice(1).map((id, i) => `${critical[i]}\n${id}`));
+  const criticalEdges = new Set(critical.slice(1).map((id, i) => `${critical[i]}\n${id}`));
   const edges: { path: string; crit: boolean }[] = [];
   // Draw a curve for each edge. The successors of node `i` are a slice of `dag.successor` that starts at `successorStart[i]`.
   for (let i = 0; i < dag.size; i++) {
@@ -43,7 +43,7 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
       const [x1, y1, x2, y2] = [x(i) + box.width, y(i) + box.height / 2, x(j), y(j) + box.height / 2];
       const bend = (x2 - x1) / 2;
       const path = `M${x1} ${y1}C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2} ${y2}`;
-      edges.push({ path, crit: steps.has(`${nodes[i]!.id}\n${nodes[j]!.id}`) });
+      edges.push({ path, crit: criticalEdges.has(`${nodes[i]!.id}\n${nodes[j]!.id}`) });
     }
   }
   const drawn = [...edges.slice(0, EDGES_MAX).filter((edge) => !edge.crit), ...edges.filter((edge) => edge.crit)];

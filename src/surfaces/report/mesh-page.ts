@@ -49,7 +49,7 @@ const SCRIPT = `(${enhancePage.toString()})();`;
 const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 const ALL_STYLE = STYLE + MESH_STYLE;
 
-const count = (value: number): string => String(Math.round(value)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
+const formatCount = (value: number): string => String(Math.round(value)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
 /** Formats a percentage, rounded down so that it shows 100 only if nothing is missing. */
 const percent = (part: number, of: number): string =>
   of === 0 ? '0' : part === of ? '100' : (Math.floor((10_000 * part) / of) / 100).toFixed(2);
@@ -61,15 +61,17 @@ export function meshPage(data: MeshReport): string {
   // newest operation. The charts show times relative to T, so operations without a target time are left out.
   const timed = operations.filter((operation) => operation.timed !== false);
   const broadcasts = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
-  const main = broadcasts[0] ?? timed[0] ?? null;
+  const featured = broadcasts[0] ?? timed[0] ?? null;
   // Show the snapshot with the most lost agents, and the last snapshot. The others are collapsed.
   const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
-  const folded = moments.filter((moment) => !shown.includes(moment));
-  const invited = main?.invited ?? 0;
+  const collapsed = moments.filter((moment) => !shown.includes(moment));
+  const invited = featured?.invited ?? 0;
   const agents = data.work === 'none' || data.work === 'pace' ? 'synthetic agents' : 'agents';
   const headline =
-    main === null ? `${count(status.agents)} ${agents}` : `${count(main.inWindow)} ${agents} committed at the same instant`;
+    featured === null
+      ? `${formatCount(status.agents)} ${agents}`
+      : `${formatCount(featured.inWindow)} ${agents} committed at the same instant`;
   const body = markup`<a class="skip" href="#top">Skip to the report</a>
     <header class="top">
       <div class="brand">skein</div>
@@ -81,28 +83,28 @@ export function meshPage(data: MeshReport): string {
     <main id="top" tabindex="-1">
       <span class="pill ${status.mode === 'FULL' ? 'ready' : 'open'}"><i></i>${status.mode}</span>
       <h1>${headline}.</h1>
-      ${main !== null && markup`<p class="lede">${leadParagraph(main, invited, data)}</p>`}
+      ${featured !== null && markup`<p class="lede">${leadParagraph(featured, invited, data)}</p>`}
       <p class="whose">${new Date(data.at).toISOString().slice(0, 16).replace('T', ' ')} UTC, on one machine in ${data.hosts} host threads, load ${data.load.toFixed(1)}. ${workText(data.work)}</p>
-      ${main !== null && facts(main, invited, data)}
+      ${featured !== null && facts(featured, invited, data)}
       ${status.escalated !== null && markup`<section id="escalated"><h2>Escalated <small>conflicts that no rule resolved in time</small></h2>${escalatedText(status, data.at).map((text) => markup`<p>${short(text, 300)}</p>`)}</section>`}
       ${
-        main !== null &&
+        featured !== null &&
         markup`<div class="strips">
-        <section id="formation"><h2>Dispatch <small>when each class received the update, so that all are ready at the target time T</small></h2>${dispatchChart(main)}</section>
-        <section id="arrival"><h2>Arrival <small>when each agent committed, on its own clock</small></h2>${arrival(main, invited, data.load)}</section>
+        <section id="formation"><h2>Dispatch <small>when each class received the update, so that all are ready at the target time T</small></h2>${dispatchChart(featured)}</section>
+        <section id="arrival"><h2>Arrival <small>when each agent committed, on its own clock</small></h2>${arrivalChart(featured, invited, data.load)}</section>
       </div>`
       }
       <section id="map">
         <h2>Map <small>one cell per agent, grouped into clusters and ten by ten sectors</small></h2>
         <ul class="legend">${AGENT_STATES.map((name) => markup`<li><i class="sw ${name}"></i>${name === 'person' ? 'human (approves in advance)' : name}</li>`)}</ul>
         <div class="moments">${shown.map((moment) => renderMap(moment, moment === moments.at(-1)))}</div>
-        ${folded.length > 0 && markup`<details><summary>${folded.length} more snapshots</summary><div class="moments">${folded.map((moment) => renderMap(moment, false))}</div></details>`}
+        ${collapsed.length > 0 && markup`<details><summary>${collapsed.length} more snapshots</summary><div class="moments">${collapsed.map((moment) => renderMap(moment, false))}</div></details>`}
       </section>
-      <section id="calibration"><h2>Calibration <small>a 90 % latency prediction should hold in 90 % of cases</small></h2>${calibration(data.calibration)}</section>
+      <section id="calibration"><h2>Calibration <small>a 90 % latency prediction should hold in 90 % of cases</small></h2>${calibrationChart(data.calibration)}</section>
       <section id="story"><h2>Commands <small>sent to the mesh, with its replies</small></h2>
         <ol class="story">${story.map((entry) => markup`<li><time>${formatTimeOfDay(entry.at)}</time><code>${short(entry.command, 300)}</code>${entry.says.slice(0, 12).map((text) => markup`<p class="${entry.ok ? '' : 'bad'}">${short(text, 300)}</p>`)}</li>`)}</ol>
       </section>
-      <section id="kpis"><h2>Metrics <small>from ${count(kpis.operations)} ledger entries, one per operation</small></h2>
+      <section id="kpis"><h2>Metrics <small>from ${formatCount(kpis.operations)} ledger entries, one per operation</small></h2>
         <div class="scroll"><table><thead><tr><th>Metric</th><th class="n">Measured</th><th>Target</th></tr></thead>
         <tbody>${kpis.rows.map(({ name, label = name, value, target, met }) => markup`<tr><td>${label}</td><td class="n ${met === false ? 'open' : ''}">${value}</td><td class="dim">${target}</td></tr>`)}</tbody></table></div>
       </section>
@@ -123,21 +125,21 @@ function workText(work: string): string {
     : `Agents ran ${short(work.split('/').at(-1) ?? work, 60)}.`;
 }
 
-function leadParagraph(main: OperationPicture, invited: number, { status }: MeshReport): Markup {
-  const people = status.agents - invited;
-  return markup`Of ${count(invited)} participating agents, <b>${percent(main.inWindow, invited)} %</b> committed within ${main.windowMs} ms of the target time T.
-    The update was sent ${formatDuration(main.target - main.at)} before T${main.verb === 'sync' && ' to all of them; the faster ones waited'}.${main.conflicts > 0 && ` ${count(main.conflicts)} reported a conflict.`}${people > 0 && ` ${count(people)} human or offline agents did not take part.`}`;
+function leadParagraph(featured: OperationPicture, invited: number, { status }: MeshReport): Markup {
+  const nonParticipants = status.agents - invited;
+  return markup`Of ${formatCount(invited)} participating agents, <b>${percent(featured.inWindow, invited)} %</b> committed within ${featured.windowMs} ms of the target time T.
+    The update was sent ${formatDuration(featured.target - featured.at)} before T${featured.verb === 'sync' && ' to all of them; the faster ones waited'}.${featured.conflicts > 0 && ` ${formatCount(featured.conflicts)} reported a conflict.`}${nonParticipants > 0 && ` ${formatCount(nonParticipants)} human or offline agents did not take part.`}`;
 }
 
-function facts(main: OperationPicture, invited: number, { kpis, status }: MeshReport): Markup {
+function facts(featured: OperationPicture, invited: number, { kpis, status }: MeshReport): Markup {
   const fact = (name: string, value: string, unit: string): Markup =>
     markup`<div><dt>${name}</dt><dd>${value} <small>${unit}</small></dd></div>`;
   const cascade = kpis.rows.find(({ name }) => name.startsWith('cascade'));
   return markup`<dl class="facts">
-    ${fact('Ready within the window', percent(main.inWindow, invited), '%')}
-    ${main.offUs !== null && fact('Offset from T, p50', (main.offUs.p50 / 1_000).toFixed(2), 'ms')}
-    ${main.offUs !== null && fact('Offset from T, p99', (main.offUs.p99 / 1_000).toFixed(1), 'ms')}
-    ${fact('Acknowledged', count(main.committed), `of ${count(invited)}`)}
+    ${fact('Ready within the window', percent(featured.inWindow, invited), '%')}
+    ${featured.offUs !== null && fact('Offset from T, p50', (featured.offUs.p50 / 1_000).toFixed(2), 'ms')}
+    ${featured.offUs !== null && fact('Offset from T, p99', (featured.offUs.p99 / 1_000).toFixed(1), 'ms')}
+    ${fact('Acknowledged', formatCount(featured.committed), `of ${formatCount(invited)}`)}
     ${fact('Mean impedance', status.meanImpedanceMs.toFixed(0), 'ms')}
     ${cascade !== undefined && fact('Cascade, p95', cascade.value.split(' ms')[0]!, 'ms')}
   </dl>`;
@@ -147,7 +149,7 @@ function facts(main: OperationPicture, invited: number, { kpis, status }: MeshRe
 function renderMap(moment: Moment, isNow: boolean): Markup {
   const { width, height, light, dark, sectors } = meshMap(moment);
   const summary = moment.counts
-    .flatMap((number, state) => (number === 0 ? [] : [`${count(number)} ${AGENT_STATES[state]}`]))
+    .flatMap((number, state) => (number === 0 ? [] : [`${formatCount(number)} ${AGENT_STATES[state]}`]))
     .join(', ');
   const box = ({ left, top, width: w, height: h, counts }: (typeof sectors)[number], sector: number): Markup => {
     const lost = counts[4]!;
@@ -165,15 +167,19 @@ function renderMap(moment: Moment, isNow: boolean): Markup {
  * The dispatch chart: one row per latency class except humans, with the time before T on a logarithmic scale. `dots` is a sample
  * of a class's agents. Each was instructed `toldMs` before T, and was ready `readyMs` before T.
  */
-function dispatchChart(main: OperationPicture): Markup {
+function dispatchChart(featured: OperationPicture): Markup {
   const [width, height, right] = [620, 250, 560];
-  const classes = main.classes.filter(({ agentClass }) => agentClass < 5);
-  const most = Math.max(50, main.target - main.at, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
+  const classes = featured.classes.filter(({ agentClass }) => agentClass < 5);
+  const longestLeadMs = Math.max(
+    50,
+    featured.target - featured.at,
+    ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)),
+  );
   const x = (ms: number): number =>
-    Math.round(10 * (right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + most / 10)) * (right - 34))) / 10;
+    Math.round(10 * (right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + longestLeadMs / 10)) * (right - 34))) / 10;
   const row = (i: number): number => 34 + (i * (height - 70)) / Math.max(1, classes.length - 1);
   const middle = (height - 36) / 2 + 16;
-  const ticks = [10, 30, 100, 300, 1_000, 3_000, 10_000].filter((ms) => ms < most);
+  const ticks = [10, 30, 100, 300, 1_000, 3_000, 10_000].filter((ms) => ms < longestLeadMs);
   const dot = (cx: number, cy: number, className: string): Markup =>
     markup`<circle cx="${cx}" cy="${Math.round(cy * 10) / 10}" r="1.6" class="${className}" />`;
   return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${classes.map(({ agentClass, tookMs }) => `class ${CLASSES[agentClass]}: ready ${tookMs === null ? 'never' : `${Math.round(tookMs.p50)} ms after dispatch`}`).join('; ')}">
@@ -187,7 +193,7 @@ function dispatchChart(main: OperationPicture): Markup {
       return markup`<path d="M${x(first)} ${y}L${right} ${middle}" fill="none" stroke="var(--ready-ink)" opacity=".35" />
         ${dots.map(({ toldMs }, at) => dot(x(toldMs), spread(at), 'd-told'))}
         ${ready.map(({ readyMs }, at) => dot(x(readyMs!), spread(at), readyMs! < 0 ? 'd-late' : 'd-ready'))}
-        <text class="hi" x="0" y="${y - 10}"><tspan class="strong">${CLASSES[agentClass]!}</tspan> ${CLASS_NAMES[agentClass]!}, ${count(told)}${tookMs !== null && `, ready after ${formatDuration(tookMs.p50)}`}</text>`;
+        <text class="hi" x="0" y="${y - 10}"><tspan class="strong">${CLASSES[agentClass]!}</tspan> ${CLASS_NAMES[agentClass]!}, ${formatCount(told)}${tookMs !== null && `, ready after ${formatDuration(tookMs.p50)}`}</text>`;
     })}
     <line x1="${right}" x2="${right}" y1="14" y2="${height - 22}" stroke="var(--ink)" stroke-width="1.3" /><circle cx="${right}" cy="${middle}" r="4.5" fill="var(--ink)" /><text class="hi strong" x="${right}" y="${height - 6}" text-anchor="middle">T</text>
   </svg></figure>
@@ -198,37 +204,37 @@ function dispatchChart(main: OperationPicture): Markup {
  * A histogram of when the agents committed, relative to T. `arrival` has a count for each bin, and `MESH_ARRIVAL` defines the
  * bins.
  */
-function arrival(main: OperationPicture, invited: number, load: number): Markup {
+function arrivalChart(featured: OperationPicture, invited: number, load: number): Markup {
   const [width, height, base, left] = [620, 250, 218, 40];
   const { fromMs, toMs, stepMs } = MESH_ARRIVAL;
-  const last = Math.max(10, ...main.arrival.flatMap((number, bin) => (number > 0 ? [fromMs + (bin + 1) * stepMs] : [])));
+  const last = Math.max(10, ...featured.arrival.flatMap((number, bin) => (number > 0 ? [fromMs + (bin + 1) * stepMs] : [])));
   const until = Math.min(toMs + stepMs, Math.ceil(last / 5) * 5);
   const from = -5;
   const x = (ms: number): number => Math.round(10 * (left + ((ms - from) / (until - from)) * (width - left - 14))) / 10;
-  const top = Math.log10(Math.max(10, ...main.arrival)) * 1.05;
+  const top = Math.log10(Math.max(10, ...featured.arrival)) * 1.05;
   const y = (number: number): number => Math.round(10 * (base - (Math.log10(Math.max(1, number)) / top) * (base - 34))) / 10;
   const ticks = Array.from({ length: 20 }, (_, i) => i * (until > 30 ? 10 : until > 12 ? 5 : 2)).filter((ms) => ms <= until);
-  const edge = Math.min(main.windowMs, until);
-  return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${count(main.inWindow)} of ${count(invited)} agents committed within ${main.windowMs} ms of T">
-    <rect x="${x(Math.max(from, -main.windowMs))}" y="20" width="${x(edge) - x(Math.max(from, -main.windowMs))}" height="${base - 20}" fill="var(--ready)" opacity=".1" />
+  const edge = Math.min(featured.windowMs, until);
+  return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${formatCount(featured.inWindow)} of ${formatCount(invited)} agents committed within ${featured.windowMs} ms of T">
+    <rect x="${x(Math.max(from, -featured.windowMs))}" y="20" width="${x(edge) - x(Math.max(from, -featured.windowMs))}" height="${base - 20}" fill="var(--ready)" opacity=".1" />
     ${[1, 10, 100, 1_000, 10_000].filter((number) => Math.log10(number) < top).map((number) => markup`<line class="grid" x1="${left}" x2="${width - 14}" y1="${y(number)}" y2="${y(number)}" /><text x="${left - 6}" y="${y(number) + 4}" text-anchor="end">${number >= 1_000 ? `${number / 1_000}k` : number}</text>`)}
-    ${main.arrival.map((number, bin) => {
+    ${featured.arrival.map((number, bin) => {
       const at = fromMs + bin * stepMs;
       if (number === 0 || at < from) return null;
       const w = Math.max(1, x(at + stepMs) - x(at) - 0.6);
-      return markup`<rect x="${x(at)}" y="${y(number)}" width="${w}" height="${Math.max(1.5, base - y(number))}" fill="var(${at >= main.windowMs ? '--transit' : '--ready'})" />`;
+      return markup`<rect x="${x(at)}" y="${y(number)}" width="${w}" height="${Math.max(1.5, base - y(number))}" fill="var(${at >= featured.windowMs ? '--transit' : '--ready'})" />`;
     })}
     <line x1="${x(0)}" x2="${x(0)}" y1="14" y2="${base}" stroke="var(--ink)" stroke-width="1.3" />
     ${ticks.map((ms) => markup`<text class="${ms === 0 ? 'hi strong' : ''}" x="${x(ms)}" y="${base + 18}" text-anchor="middle">${ms === 0 ? 'T' : `+${ms} ms`}</text>`)}
   </svg></figure>
-  <p>${count(main.inWindow)} within ${main.windowMs} ms, shaded${main.offUs !== null && `; half of them within ${(main.offUs.p50 / 1_000).toFixed(2)} ms`}. Load average: ${load.toFixed(1)}. The vertical axis counts agents on a log scale.</p>`;
+  <p>${formatCount(featured.inWindow)} within ${featured.windowMs} ms, shaded${featured.offUs !== null && `; half of them within ${(featured.offUs.p50 / 1_000).toFixed(2)} ms`}. Load average: ${load.toFixed(1)}. The vertical axis counts agents on a log scale.</p>`;
 }
 
 /**
  * Plots how well latencies were predicted, by class. For the quantile `tau`, `covered` is the share of latencies that stayed
  * within the prediction. The two should be equal, as on the dashed diagonal.
  */
-function calibration(rows: readonly Calibration[]): Markup {
+function calibrationChart(rows: readonly Calibration[]): Markup {
   const known = rows.filter(({ predictions }) => predictions > 0);
   if (known.length === 0) return markup`<p class="none">No predictions yet.</p>`;
   const [size, left] = [250, 44];
@@ -249,6 +255,6 @@ function calibration(rows: readonly Calibration[]): Markup {
     <div class="scroll"><table><thead><tr><th>Class</th><th class="n">Predictions</th>${taus.map((tau) => markup`<th class="n">predicted ${tau * 100} %</th>`)}</tr></thead>
     <tbody>${classes.map((name) => {
       const points = known.filter(({ agentClass }) => agentClass === name);
-      return markup`<tr><td>${name} ${CLASS_NAMES[CLASSES.indexOf(name)] ?? ''}</td><td class="n">${count(points[0]!.predictions)}</td>${taus.map((tau) => markup`<td class="n">${((points.find((point) => point.tau === tau)?.covered ?? 0) * 100).toFixed(1)}</td>`)}</tr>`;
+      return markup`<tr><td>${name} ${CLASS_NAMES[CLASSES.indexOf(name)] ?? ''}</td><td class="n">${formatCount(points[0]!.predictions)}</td>${taus.map((tau) => markup`<td class="n">${((points.find((point) => point.tau === tau)?.covered ?? 0) * 100).toFixed(1)}</td>`)}</tr>`;
     })}</tbody></table></div>`;
 }

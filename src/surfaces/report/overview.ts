@@ -23,28 +23,28 @@ export function buildOverview(summary: RunSummary, view: RunView): Overview {
 
 function headline(summary: RunSummary, view: RunView): string {
   const { tasks, landed } = summary;
-  const left = tasks.length - landed;
+  const notLanded = tasks.length - landed;
   const held = tasks.filter((task) => task.state === 'held').length;
-  const rest = [held > 0 && `${held} ${held === 1 ? 'needs' : 'need'} review`, left > held && `${left - held} not done`]
+  const rest = [held > 0 && `${held} ${held === 1 ? 'needs' : 'need'} review`, notLanded > held && `${notLanded - held} not done`]
     .filter(Boolean)
     .join(', ');
   if (summary.reason === 'baseline-failed') return 'The checks could not run on the base commit';
   if (hasOnlyProposedTasks(summary)) return headlineWithoutTasks(summary, view);
-  const early =
+  const stopPrefix =
     summary.phase === 'interrupted'
       ? 'Interrupted: '
       : summary.phase === 'stopped' && !awaitsPerson(summary.reason)
         ? 'Stopped early: '
         : '';
   const text =
-    left === 0
+    notLanded === 0
       ? tasks.length === 1
         ? 'the task landed'
         : `all ${tasks.length} tasks landed`
       : landed === 0
         ? `nothing landed, ${rest}`
         : `${landed} of ${plural(tasks.length, 'task')} landed, ${rest}`;
-  return early === '' ? capital(text) : `${early}${text}`;
+  return stopPrefix === '' ? capitalize(text) : `${stopPrefix}${text}`;
 }
 
 /** Whether the run only reports what it found: the user gave no task, and no agent attempted a task that a goal proposed. */
@@ -57,10 +57,10 @@ function headlineWithoutTasks(summary: RunSummary, view: RunView): string {
   const verdicts = summary.baseline?.verdicts ?? [];
   const bad = verdicts.filter((verdict) => verdict.status !== 'green').length;
   const found = countFindings(view);
-  const known = found === 0 ? '' : `; ${plural(found, 'finding')}`;
-  if (verdicts.length === 0) return `No checks were found, so this commit was not tested${known}`;
-  if (bad > 0) return `${bad} of ${plural(verdicts.length, 'check')} did not pass${known}`;
-  return `Nothing to fix: ${verdicts.length === 1 ? 'the check' : verdicts.length === 2 ? 'both checks' : `all ${verdicts.length} checks`} passed${known}`;
+  const findingsSuffix = found === 0 ? '' : `; ${plural(found, 'finding')}`;
+  if (verdicts.length === 0) return `No checks were found, so this commit was not tested${findingsSuffix}`;
+  if (bad > 0) return `${bad} of ${plural(verdicts.length, 'check')} did not pass${findingsSuffix}`;
+  return `Nothing to fix: ${verdicts.length === 1 ? 'the check' : verdicts.length === 2 ? 'both checks' : `all ${verdicts.length} checks`} passed${findingsSuffix}`;
 }
 
 /** The number of problems that the probes found, including those that they counted (`more`) but did not list. */
@@ -77,27 +77,27 @@ function lede(summary: RunSummary, view: RunView): string[] {
   const sentences: string[] = [];
   const refused = attempts.filter(wasRefused);
   if (refused.length > 0) {
-    const none = alwaysRejectedAgents(attempts);
-    const who = none.length === 0 ? '' : `, including every attempt by ${formatNameList(none)}`;
+    const rejectedAgents = alwaysRejectedAgents(attempts);
+    const who = rejectedAgents.length === 0 ? '' : `, including every attempt by ${formatNameList(rejectedAgents)}`;
     sentences.push(`${refused.length === 1 ? 'One attempt was' : `${refused.length} attempts were`} rejected${who}.`);
   }
   const open = summary.tasks.filter((task) => task.state === 'open' || task.state === 'failed').length;
-  const offers = hasOnlyProposedTasks(summary);
+  const onlyProposed = hasOnlyProposedTasks(summary);
   if (open > 0)
     sentences.push(
-      offers
-        ? `${capital(plural(open, 'task'))} can be given to any agent.`
-        : `${capital(plural(open, 'task'))} ${open === 1 ? 'is' : 'are'} still open.`,
+      onlyProposed
+        ? `${capitalize(plural(open, 'task'))} can be given to any agent.`
+        : `${capitalize(plural(open, 'task'))} ${open === 1 ? 'is' : 'are'} still open.`,
     );
   const held = summary.tasks.filter((task) => task.state === 'held').length;
-  if (held > 0) sentences.push(`${capital(plural(held, 'change'))} ${held === 1 ? 'needs' : 'need'} review.`);
+  if (held > 0) sentences.push(`${capitalize(plural(held, 'change'))} ${held === 1 ? 'needs' : 'need'} review.`);
   if (summary.reason === 'baseline-failed') sentences.push(summary.detail);
-  if (summary.landed > 0) sentences.push(verifiedBy(summary));
-  else if (offers) {
+  if (summary.landed > 0) sentences.push(finalChecksSentence(summary));
+  else if (onlyProposed) {
     const verdicts = summary.baseline?.verdicts ?? [];
     const passed = verdicts.reduce((sum, verdict) => sum + verdict.passed, 0);
     const probeDescriptions = view.probes.filter((probe) => probe.state === 'done').map((probe) => probe.spec.says);
-    if (passed > 0) sentences.push(`${capital(plural(passed, 'test'))} passed.`);
+    if (passed > 0) sentences.push(`${capitalize(plural(passed, 'test'))} passed.`);
     if (probeDescriptions.length > 0) sentences.push(`Looked for: ${probeDescriptions.join('; ')}.`);
     sentences.push('No agent was started, and no file was changed.');
   }
@@ -116,14 +116,14 @@ function lede(summary: RunSummary, view: RunView): string[] {
 }
 
 /** The sentence on which checks the last commit of the run's branch passes. */
-function verifiedBy(summary: RunSummary): string {
+function finalChecksSentence(summary: RunSummary): string {
   const passing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
   const failing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
   const rest = failing.length === 0 ? '' : ` ${formatNameList(failing)} did not pass.`;
   if (passing.length === 0) return 'No check passed on the landed changes: review them before you use them.';
   const tests = passing.reduce((sum, verdict) => sum + verdict.passed, 0);
-  const counted = tests === 0 ? '' : ` (${plural(tests, 'test')})`;
-  return `The final commit passes ${formatNameList(passing.map((verdict) => verdict.check))}${counted}.${rest}`;
+  const testCountText = tests === 0 ? '' : ` (${plural(tests, 'test')})`;
+  return `The final commit passes ${formatNameList(passing.map((verdict) => verdict.check))}${testCountText}.${rest}`;
 }
 
 /** The agents whose attempts were all rejected. Empty if that is true of every agent. */
@@ -153,6 +153,6 @@ function withNoBreakUnits(text: string): string {
   return text.replaceAll(/(\d) (ms|s|min|h|tests?|attempts?|tasks?)\b/g, '$1\u00a0$2');
 }
 
-function capital(text: string): string {
+function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -30,7 +30,7 @@ import { buildOverview } from './overview.ts';
  * If no task depends on another, the tasks are shown as small labels (chips) instead of a graph. This is the most that are shown.
  */
 const CHIPS_MAX = 300;
-const REFUSED_OPEN = 3; // the most diffs of rejected attempts that start expanded
+const REJECTED_EXPANDED_MAX = 3; // the most diffs of rejected attempts that start expanded
 
 const SCRIPT = `(${enhancePage.toString()})();`;
 const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
@@ -40,25 +40,25 @@ export function reportPage(data: ReportData): string {
   const { summary, view, evidence } = data;
   const overview = buildOverview(summary, view);
   const end = view.run.endedAt ?? Date.parse(summary.startedAt) + summary.durationMs;
-  const times = timeline(view, end);
+  const timelineChart = timeline(view, end);
   // All diffs share one size limit, so the sections are rendered in order of importance: held, landed, rejected. The budget also
   // counts how many diffs may still start expanded (`open`), and how many were left out (`named`).
   const diffBudget = newDiffBudget();
   const held = heldChanges(data, diffBudget);
   const landed = changes(data, diffBudget);
-  diffBudget.open = REFUSED_OPEN;
+  diffBudget.open = REJECTED_EXPANDED_MAX;
   const rejectedSection = refusals(data, diffBudget);
-  const found = findings(data);
-  const open = unfinishedTasksSection(data);
+  const findingsSection = findings(data);
+  const unfinishedSection = unfinishedTasksSection(data);
   const agentsSection = agents(data);
   const refused = summary.tasks.flatMap((task) => task.attempts).filter(wasRefused).length;
-  const worked = summary.tasks.length > 0;
+  const hasTasks = summary.tasks.length > 0;
   const sections: readonly (readonly [id: string, name: string, there: boolean])[] = [
     ['review', 'Review', held !== null],
-    ['changes', 'Changes', worked],
-    ['refused', 'Rejected', worked],
-    ['left', 'Not done', open !== null],
-    ['findings', 'Findings', found !== null],
+    ['changes', 'Changes', hasTasks],
+    ['refused', 'Rejected', hasTasks],
+    ['left', 'Not done', unfinishedSection !== null],
+    ['findings', 'Findings', findingsSection !== null],
     ['checks', 'Checks', true],
     ['credit', 'Agents', agentsSection !== null],
     ['ledger', 'Ledger', true],
@@ -94,9 +94,9 @@ export function reportPage(data: ReportData): string {
         ${summary.base.commit.slice(0, 9)}${summary.landed > 0 && markup` to <span class="mono">${summary.branch.replace('refs/heads/', '')}</span> at ${summary.tip.commit.slice(0, 9)}`}
       </p>
       ${summary.landed > 0 && markup`<div class="commands">${command(`git diff HEAD...${summary.branch.replace('refs/heads/', '')}`)}${command(`skein land ${summary.run}`)}</div>`}
-      ${facts(data, refused)} ${worked && pictures(data, times)}${held}
+      ${keyFigures(data, refused)} ${hasTasks && timelineSection(data, timelineChart)}${held}
       ${
-        worked &&
+        hasTasks &&
         markup`<section id="changes">
           <h2>
             Changes
@@ -108,13 +108,13 @@ export function reportPage(data: ReportData): string {
         </section>`
       }
       ${
-        worked &&
+        hasTasks &&
         markup`<section id="refused">
           <h2>Rejected <small>${refused === 0 ? 'none' : plural(refused, 'attempt')}</small></h2>
           ${rejectedSection}
         </section>`
       }
-      ${open}${found}${checks(data)}${agentsSection}${ledger(evidence.ledger, summary.run, view.run.startedAt)}${limitationsSection(data, diffBudget.named)}${footer(data)}
+      ${unfinishedSection}${findingsSection}${checks(data)}${agentsSection}${ledger(evidence.ledger, summary.run, view.run.startedAt)}${limitationsSection(data, diffBudget.named)}${footer(data)}
     </main>
     <dialog id="keys" aria-labelledby="keys-title">
       <h2 id="keys-title">Keys</h2>
@@ -147,11 +147,11 @@ export function reportPage(data: ReportData): string {
 }
 
 /** The row of key figures below the headline. `refused` is the number of rejected attempts. */
-function facts(data: ReportData, refused: number): Markup {
+function keyFigures(data: ReportData, refused: number): Markup {
   const { summary } = data;
   const attempts = summary.tasks.flatMap((task) => task.attempts);
   const measure = mutationScore(data);
-  const clean = summary.tasks.filter((task) => task.state === 'landed' && !task.attempts.some(wasRefused)).length;
+  const neverRejected = summary.tasks.filter((task) => task.state === 'landed' && !task.attempts.some(wasRefused)).length;
   const fact = (name: string, value: string, unit = ''): Markup =>
     markup`<div>
       <dt>${name}</dt>
@@ -160,12 +160,12 @@ function facts(data: ReportData, refused: number): Markup {
   const tests = (tipVerdicts(summary) ?? summary.baseline?.verdicts ?? []).reduce((sum, verdict) => sum + verdict.passed, 0);
   const { total, cap } = summary.cost;
   return markup`<dl class="facts">
-    ${fact('Duration', formatDuration(summary.durationMs))}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Rejected', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never rejected', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no test count' : String(tests), tests === 0 ? '' : 'tests')}${measure !== null && fact('Mutation score', `${Math.round(measure.value)}`, measure.unit)}${attempts.length > 0 && fact('Cost', total === 'unknown' ? 'unknown' : costAmount(total, summary.cost), cap === null ? '' : `of ${money(cap)}`)}
+    ${fact('Duration', formatDuration(summary.durationMs))}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Rejected', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never rejected', String(neverRejected), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no test count' : String(tests), tests === 0 ? '' : 'tests')}${measure !== null && fact('Mutation score', `${Math.round(measure.value)}`, measure.unit)}${attempts.length > 0 && fact('Cost', total === 'unknown' ? 'unknown' : costAmount(total, summary.cost), cap === null ? '' : `of ${money(cap)}`)}
   </dl>`;
 }
 
 /** The Timeline section: a legend, the dependency graph of the tasks, the Gantt chart, and the table of all tasks. */
-function pictures(data: ReportData, times: Timeline | null): Markup {
+function timelineSection(data: ReportData, timelineChart: Timeline | null): Markup {
   const { summary } = data;
   // Reduces a task's state to one of the graph's four. `left` means that the task was left unfinished.
   const graphState = (state: string): GraphNode['state'] => {
@@ -176,30 +176,30 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
       : 'waiting';
   };
   const nodes = summary.tasks.map(({ id, title, needs, state }) => ({ id, title, needs, state: graphState(state) }));
-  const critical = times?.critical ?? [];
-  const drawn = graph(nodes, critical);
+  const critical = timelineChart?.critical ?? [];
+  const graphSvg = graph(nodes, critical);
   const chips = nodes.slice(0, CHIPS_MAX);
   const outcomes = new Set(data.view.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.outcome)));
   const heldOrConflictLabels = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'merge conflict'].filter(
     Boolean,
   );
-  const key = (className: string, text: string): Markup => markup`<li><i class="tk ${className}"></i>${text}</li>`;
+  const legendItem = (className: string, text: string): Markup => markup`<li><i class="tk ${className}"></i>${text}</li>`;
   return markup`<section id="timeline">
-    <h2>Timeline <small>${times === null ? 'no attempt has started' : times.sentence}</small></h2>
+    <h2>Timeline <small>${timelineChart === null ? 'no attempt has started' : timelineChart.sentence}</small></h2>
     <ul class="legend">
-      ${key('landed', 'landed')}${outcomes.has('landed') && key('check', 'waiting for the checks')}${(outcomes.has('refused') || outcomes.has('agent-failed')) && key('refused', 'rejected')}${outcomes.has('outscored') && key('beaten', 'another candidate scored higher')}${heldOrConflictLabels.length > 0 && key('conflict', heldOrConflictLabels.join(', or '))}${nodes.some((node) => node.state === 'running') && key('running', 'running')}${nodes.some((node) => node.state === 'waiting') && key('waiting', 'waiting or blocked')}${(outcomes.has('nothing') || outcomes.has('interrupted')) && key('waiting', 'no change, or interrupted')}${nodes.some((node) => node.state === 'left') && key('left', 'not done')}${critical.length > 0 && key('crit', critical.length > 1 ? 'critical path' : 'finished last')}
+      ${legendItem('landed', 'landed')}${outcomes.has('landed') && legendItem('check', 'waiting for the checks')}${(outcomes.has('refused') || outcomes.has('agent-failed')) && legendItem('refused', 'rejected')}${outcomes.has('outscored') && legendItem('beaten', 'another candidate scored higher')}${heldOrConflictLabels.length > 0 && legendItem('conflict', heldOrConflictLabels.join(', or '))}${nodes.some((node) => node.state === 'running') && legendItem('running', 'running')}${nodes.some((node) => node.state === 'waiting') && legendItem('waiting', 'waiting or blocked')}${(outcomes.has('nothing') || outcomes.has('interrupted')) && legendItem('waiting', 'no change, or interrupted')}${nodes.some((node) => node.state === 'left') && legendItem('left', 'not done')}${critical.length > 0 && legendItem('crit', critical.length > 1 ? 'critical path' : 'finished last')}
     </ul>
     ${
-      drawn === null
+      graphSvg === null
         ? markup`<figure class="graph">
             <ul class="chips">
               ${chips.map((node) => markup`<li><a class="chip ${node.state}" href="#${anchor(data, node)}" title="${short(node.title, 200)}">${short(node.id, 40)}</a></li>`)}
             </ul>
             ${nodes.length > chips.length && markup`<p class="dim">and ${nodes.length - chips.length} more</p>`}
           </figure>`
-        : markup`<figure class="graph scroll" tabindex="0" role="region" aria-label="Task dependencies">${drawn}</figure>`
+        : markup`<figure class="graph scroll" tabindex="0" role="region" aria-label="Task dependencies">${graphSvg}</figure>`
     }
-    ${times?.picture ?? null}${allTasksTable(data)}
+    ${timelineChart?.picture ?? null}${allTasksTable(data)}
   </section>`;
 }
 

@@ -32,7 +32,7 @@ export function excerptFromChange(detail: string, files: readonly FileDiff[]): E
   const at = detail.indexOf(file.path) + file.path.length;
   const rest = detail.slice(at).replace(/^:(?:\d+(?::\d+)?)?/, '');
   const number = Number(/^:(\d+)/.exec(detail.slice(at))?.[1] ?? Number.NaN);
-  const wanted = rest
+  const quotedText = rest
     .replace(/^[\s:]+/, '')
     .replace(/(?:\.\.\.|\u2026)$/, '')
     .trim();
@@ -45,8 +45,8 @@ export function excerptFromChange(detail: string, files: readonly FileDiff[]): E
         ...(after === null ? [] : [{ number: after.number, text: text(after), mark: '+' as const }]),
       ];
     });
-    const matches = ({ text, number: here }: Line): boolean =>
-      here === number || (wanted.length > 2 && isSimilarLine(text, wanted));
+    const matches = ({ text, number: lineNumber }: Line): boolean =>
+      lineNumber === number || (quotedText.length > 2 && isSimilarLine(text, quotedText));
     // Added lines first, because line numbers refer to the new file.
     const added = lines.findIndex((line) => line.mark === '+' && matches(line));
     const hit = added >= 0 ? added : lines.findIndex((line) => line.mark === '-' && matches(line));
@@ -77,10 +77,10 @@ function mentionsPath(detail: string, path: string): boolean {
   return at >= 0 && !/[\w./-]/.test(detail[at - 1] ?? ' ') && !/[\w/-]/.test(detail[at + path.length] ?? ' ');
 }
 
-/** Whether the line contains the quoted text `wanted`, or is a long enough part of it. */
-function isSimilarLine(text: string, wanted: string): boolean {
+/** Whether the line contains the quoted text `quotedText`, or is a long enough part of it. */
+function isSimilarLine(text: string, quotedText: string): boolean {
   const line = text.trim();
-  return line !== '' && (line.includes(wanted) || (wanted.length > 8 && wanted.includes(line) && line.length > 8));
+  return line !== '' && (line.includes(quotedText) || (quotedText.length > 8 && quotedText.includes(line) && line.length > 8));
 }
 
 /**

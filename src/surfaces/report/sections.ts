@@ -20,9 +20,9 @@ const UNFINISHED_MAX = 200;
 const FINDINGS_MAX = 40; // per kind of finding
 const NOTES_MAX = 40;
 /** A list with more notes than this starts collapsed. */
-const NOTES_OPEN = 3;
+const NOTES_EXPANDED_MAX = 3;
 /** The most characters of a ledger entry's body that are shown. */
-const LEDGER_TEXT = 180;
+const LEDGER_BODY_CHARS_MAX = 180;
 
 /** The heading for each kind of finding. */
 const KINDS: Readonly<Record<string, string>> = {
@@ -136,7 +136,9 @@ function renderNotes(notes: readonly string[]): Markup | null {
   const shown = notes.slice(0, NOTES_MAX);
   const more = notes.length - shown.length;
   const list = markup`<ul class="limits">${shown.map((note) => markup`<li>${short(note, 500)}</li>`)}${more > 0 && markup`<li>and ${more} more</li>`}</ul>`;
-  return notes.length <= NOTES_OPEN ? list : markup`<details><summary>${plural(notes.length, 'note')}</summary>${list}</details>`;
+  return notes.length <= NOTES_EXPANDED_MAX
+    ? list
+    : markup`<details><summary>${plural(notes.length, 'note')}</summary>${list}</details>`;
 }
 
 /**
@@ -155,7 +157,7 @@ export function unfinishedTasksSection(data: ReportData): Markup | null {
   const tasks = summary.tasks.filter((task) => task.state !== 'landed');
   if (tasks.length === 0) return null;
   const states = new Map(summary.tasks.map((task) => [task.id, task.state]));
-  const why = (task: Task): string => {
+  const reasonText = (task: Task): string => {
     if (task.state === 'open' && task.attempts.length === 0) return task.detail;
     if (task.state === 'open') return `open after ${plural(task.attempts.length, 'attempt')}`;
     const waitsForReview = awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0;
@@ -166,7 +168,7 @@ export function unfinishedTasksSection(data: ReportData): Markup | null {
     if (task.state === 'needs-input') return `needs input: ${task.detail}`;
     return summary.phase === 'finished' ? task.state : unfinishedText(summary);
   };
-  const resume = tasks.some((task) => !['open', 'blocked', 'failed', 'held', 'needs-input'].includes(task.state));
+  const canResume = tasks.some((task) => !['open', 'blocked', 'failed', 'held', 'needs-input'].includes(task.state));
   return markup`<section id="left">
     <h2>${hasOnlyProposedTasks(summary) ? 'Suggested tasks' : 'Not done'} <small>${plural(tasks.length, 'task')}</small></h2>
     <div class="scroll" tabindex="0" role="region" aria-label="Tasks that are not done">
@@ -184,13 +186,13 @@ export function unfinishedTasksSection(data: ReportData): Markup | null {
               markup`<tr id="${anchor(data, task)}">
                 <td class="mono">${short(task.id, 60)}</td>
                 <td>${short(titleBeside(task.id, task.title) || task.title, 200)}</td>
-                <td>${short(why(task), 300)}</td>
+                <td>${short(reasonText(task), 300)}</td>
               </tr>`,
           )}
         </tbody>
       </table>
     </div>
-    ${tasks.length > UNFINISHED_MAX && markup`<p>and ${tasks.length - UNFINISHED_MAX} more, in the table of all tasks.</p>`}${command(resume ? `skein resume ${summary.run}` : `skein runs open ${summary.run}`)}
+    ${tasks.length > UNFINISHED_MAX && markup`<p>and ${tasks.length - UNFINISHED_MAX} more, in the table of all tasks.</p>`}${command(canResume ? `skein resume ${summary.run}` : `skein runs open ${summary.run}`)}
   </section>`;
 }
 
@@ -208,19 +210,20 @@ export function agents(data: ReportData): Markup | null {
   const landed = (name: string): number =>
     attempts.filter((attempt) => attempt.agent === name && attempt.outcome === 'landed').length;
   names.sort((a, b) => (shares.get(b) ?? 0) - (shares.get(a) ?? 0) || landed(b) - landed(a) || (a < b ? -1 : 1));
-  const most = Math.max(1, credit.items);
+  const totalCredit = Math.max(1, credit.items);
   const rows = names.map((name) => {
-    const own = attempts.filter((attempt) => attempt.agent === name);
-    const refused = own.filter(wasRefused).length;
-    const known = own.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
-    const sum = known.reduce((total, each) => total + each, 0);
-    const amount = costAmount(sum, estimateFlag(own));
-    const cost = known.length === own.length ? amount : known.length === 0 ? 'unknown' : `${amount} and unknown`;
-    const time = own.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0);
+    const agentAttempts = attempts.filter((attempt) => attempt.agent === name);
+    const refused = agentAttempts.filter(wasRefused).length;
+    const knownCosts = agentAttempts.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
+    const sum = knownCosts.reduce((total, each) => total + each, 0);
+    const amount = costAmount(sum, estimateFlag(agentAttempts));
+    const cost =
+      knownCosts.length === agentAttempts.length ? amount : knownCosts.length === 0 ? 'unknown' : `${amount} and unknown`;
+    const time = agentAttempts.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0);
     const share = shares.get(name) ?? 0;
     return markup`<tr>
       <td>${short(name, 80)}</td>
-      <td class="n">${own.length}</td>
+      <td class="n">${agentAttempts.length}</td>
       <td class="n">${landed(name)}</td>
       <td class="n">${refused > 0 ? markup`<span class="open">${refused}</span>` : '0'}</td>
       <td class="n">${formatDuration(time)}</td>
@@ -231,7 +234,7 @@ export function agents(data: ReportData): Markup | null {
           <td>
             <svg class="share" aria-hidden="true">
               <rect class="all" width="100%" height="8" rx="2" />
-              <rect width="${((share / most) * 100).toFixed(1)}%" height="8" rx="2" />
+              <rect width="${((share / totalCredit) * 100).toFixed(1)}%" height="8" rx="2" />
             </svg>
           </td>`
       }
@@ -376,7 +379,7 @@ export function ledger(evidence: RunEvidence['ledger'], run: string, startedAt: 
                   <td class="n">${row.index}</td>
                   <td class="n">${clock(row.at - startedAt)}</td>
                   <td class="w">${row.kind}</td>
-                  <td class="mono">${row.body === null ? 'erased' : short(JSON.stringify(row.body), LEDGER_TEXT)}</td>
+                  <td class="mono">${row.body === null ? 'erased' : short(JSON.stringify(row.body), LEDGER_BODY_CHARS_MAX)}</td>
                   <td class="mono dim">${row.leaf.slice(0, 16)}</td>
                 </tr>`,
             )}

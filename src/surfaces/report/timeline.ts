@@ -42,16 +42,16 @@ export interface Timeline {
 
 const LANES_MAX = 40; // further lanes are only counted, below the chart
 const BARS_MAX = 2500;
-const NAMED_MAX = 400; // with more bars, they are too narrow for labels
+const LABELLED_BARS_MAX = 400; // with more bars, they are too narrow for labels
 const NAME_SHARE_MIN = 4; // the narrowest labelled bar, in percent of the width
 /** Heights in pixels: an agent's lane, a thin lane, and the axis at the top. */
-const LANE = 34;
-const THIN = 24;
-const TOP = 24;
+const LANE_HEIGHT = 34;
+const THIN_LANE_HEIGHT = 24;
+const AXIS_HEIGHT = 24;
 /** The number of points in time at which the running agents are counted for the bottom lane. */
 const BUSY_STEPS = 120;
 const FOLD_MS = 120_000; // an idle period is folded if it exceeds this and a fifth of the run
-const FOLDED = 0.04; // the share of the width that a folded period takes
+const FOLD_WIDTH_SHARE = 0.04; // the share of the width that a folded period takes
 const LAST_TICK = 0.96; // the label of a tick beyond this share of the width would be clipped
 
 const OUTCOME_LABELS: Record<Outcome, string> = {
@@ -99,21 +99,21 @@ export function timeline(view: RunView, now: number): Timeline | null {
   );
   const spans = [...bars, ...probeSpans].toSorted((a, b) => a.start - b.start);
   const scale = timeScale(begin, Math.max(end, begin + 1), spans);
-  const below = TOP + lanes * LANE;
-  const bottom = below + (probeSpans.length > 0 ? THIN : 0);
+  const lanesBottom = AXIS_HEIGHT + lanes * LANE_HEIGHT;
+  const bottom = lanesBottom + (probeSpans.length > 0 ? THIN_LANE_HEIGHT : 0);
   const height = bottom + 24 + 34;
   const x = (time: number): string => `${(scale.at(time) * 100).toFixed(2)}%`;
   const wide = (from: number, to: number): string => `${Math.max(0.15, (scale.at(to) - scale.at(from)) * 100).toFixed(2)}%`;
-  const y = (bar: Bar): number => TOP + bar.lane * LANE + 4;
+  const y = (bar: Bar): number => AXIS_HEIGHT + bar.lane * LANE_HEIGHT + 4;
 
   const landed = bars.filter((bar) => bar.outcome === 'landed');
-  const busy = Array.from({ length: BUSY_STEPS }, (_, i) => {
+  const runningCounts = Array.from({ length: BUSY_STEPS }, (_, i) => {
     const time = scale.back((i + 0.5) / BUSY_STEPS);
     return bars.reduce((count, bar) => count + (bar.start <= time && time < bar.worked ? 1 : 0), 0);
   });
-  const most = Math.max(1, ...busy);
+  const runningMax = Math.max(1, ...runningCounts);
   // The last bar of each task on the critical path. A line is drawn under these bars.
-  const chain = critical.flatMap((id) => {
+  const criticalBars = critical.flatMap((id) => {
     const own = shown.filter((each) => each.task === id);
     return own.toSorted((a, b) => a.end - b.end).slice(-1);
   });
@@ -136,39 +136,39 @@ export function timeline(view: RunView, now: number): Timeline | null {
           </defs>
           ${ticks.map(
             ({ time, text }, i) =>
-              markup`<line class="grid" x1="${x(time)}" x2="${x(time)}" y1="${TOP - 6}" y2="${bottom + 58}" /><text
+              markup`<line class="grid" x1="${x(time)}" x2="${x(time)}" y1="${AXIS_HEIGHT - 6}" y2="${bottom + 58}" /><text
                   class="axis"
                   x="${x(time)}"
                   dx="${i === 0 ? 0 : 4}"
                   y="11"
                   >${text}</text
                 >`,
-          )}${scale.folds.map(({ from, to }) => markup`<rect class="bar interrupted" x="${x(from)}" y="${TOP - 4}" width="${wide(from, to)}" height="${bottom - TOP + 4}" /><text x="${x(from)}" dx="4" y="${bottom - 8}">idle ${formatDuration(to - from)}</text>`)}${shown.map((bar) => renderBar(bar, shown, { x, wide, y: y(bar) }))}${chain.map(
+          )}${scale.folds.map(({ from, to }) => markup`<rect class="bar interrupted" x="${x(from)}" y="${AXIS_HEIGHT - 4}" width="${wide(from, to)}" height="${bottom - AXIS_HEIGHT + 4}" /><text x="${x(from)}" dx="4" y="${bottom - 8}">idle ${formatDuration(to - from)}</text>`)}${shown.map((bar) => renderBar(bar, shown, { x, wide, y: y(bar) }))}${criticalBars.map(
             (bar, i) => {
-              const next = chain[i + 1];
-              const under = y(bar) + 25;
+              const next = criticalBars[i + 1];
+              const underlineY = y(bar) + 25;
               return markup`<line
                   class="path"
                   x1="${x(bar.start)}"
                   x2="${x(bar.end)}"
-                  y1="${under}"
-                  y2="${under}"
-                />${next !== undefined && markup`<line class="path" x1="${x(bar.end)}" x2="${x(next.start)}" y1="${under}" y2="${y(next) + 25}" />`}`;
+                  y1="${underlineY}"
+                  y2="${underlineY}"
+                />${next !== undefined && markup`<line class="path" x1="${x(bar.end)}" x2="${x(next.start)}" y1="${underlineY}" y2="${y(next) + 25}" />`}`;
             },
           )}
- ${probeSpans.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>probe ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
+ ${probeSpans.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${lanesBottom + 7}" width="${wide(start, until)}" height="10"><title>probe ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
           <line class="trunk" x1="0" x2="${x(end)}" y1="${bottom + 12}" y2="${bottom + 12}" />
-          ${landed.slice(0, BARS_MAX).map((bar) => markup`<circle class="dot" cx="${x(bar.end)}" cy="${bottom + 12}" r="3.5"><title>${short(bar.task, 80)} landed at ${clock(bar.end - begin)}</title></circle>`)}${busy.map(
+          ${landed.slice(0, BARS_MAX).map((bar) => markup`<circle class="dot" cx="${x(bar.end)}" cy="${bottom + 12}" r="3.5"><title>${short(bar.task, 80)} landed at ${clock(bar.end - begin)}</title></circle>`)}${runningCounts.map(
             (count, i) => {
-              const tall = Math.round((count / most) * 24);
+              const barHeight = Math.round((count / runningMax) * 24);
               return (
                 count > 0 &&
                 markup`<rect
                   class="bar busy"
                   x="${((i / BUSY_STEPS) * 100).toFixed(2)}%"
-                  y="${height - 6 - tall}"
+                  y="${height - 6 - barHeight}"
                   width="${(100 / BUSY_STEPS + 0.05).toFixed(2)}%"
-                  height="${tall}"
+                  height="${barHeight}"
                 />`
               );
             },
@@ -186,27 +186,27 @@ function renderBar(bar: Bar, all: readonly Bar[], place: Place): Markup {
   const next = all.find((other) => other.lane === bar.lane && other.start > bar.start);
   // The bar has its full height until the next bar in its lane starts. If the attempt still waits for the checks by then, the
   // rest of the wait is drawn as a thin strip.
-  const clear = Math.max(bar.worked, Math.min(bar.end, next?.start ?? bar.end));
-  const gated = bar.outcome === 'landed' || bar.outcome === 'outscored' || bar.outcome === 'candidate';
-  const body = gated ? bar.worked : clear;
+  const fullHeightEnd = Math.max(bar.worked, Math.min(bar.end, next?.start ?? bar.end));
+  const showsCheckWait = bar.outcome === 'landed' || bar.outcome === 'outscored' || bar.outcome === 'candidate';
+  const mainPartEnd = showsCheckWait ? bar.worked : fullHeightEnd;
   const { x, wide, y } = place;
   const tooltip = `${short(bar.task, 80)}, attempt ${bar.number} by ${short(bar.agent, 60)}: ${OUTCOME_LABELS[bar.outcome]}, ${formatDuration(bar.end - bar.start)}`;
-  const rect = (kind: string, from: number, to: number, top: number, tall: number): Markup =>
-    markup`<rect class="bar ${kind}" x="${x(from)}" y="${top}" width="${wide(from, to)}" height="${tall}"/>`;
+  const rect = (kind: string, from: number, to: number, top: number, barHeight: number): Markup =>
+    markup`<rect class="bar ${kind}" x="${x(from)}" y="${top}" width="${wide(from, to)}" height="${barHeight}"/>`;
   // Put the label on the working part of the bar if it fits, or else on the wait for the checks.
   const fits = (from: number, to: number): boolean =>
-    all.length <= NAMED_MAX && Number.parseFloat(wide(from, to)) > NAME_SHARE_MIN;
+    all.length <= LABELLED_BARS_MAX && Number.parseFloat(wide(from, to)) > NAME_SHARE_MIN;
   const name = (kind: string, from: number, to: number): Markup =>
     markup`<svg x="${x(from)}" y="${y}" width="${wide(from, to)}" height="22"><text class="barname ${kind}" x="5" y="15">${short(bar.task, 40)}</text></svg>`;
   const label =
     className === 'refused'
       ? null
-      : fits(bar.start, body)
-        ? name(className, bar.start, body)
-        : gated && fits(bar.worked, clear)
-          ? name(`check ${className}`, bar.worked, clear)
+      : fits(bar.start, mainPartEnd)
+        ? name(className, bar.start, mainPartEnd)
+        : showsCheckWait && fits(bar.worked, fullHeightEnd)
+          ? name(`check ${className}`, bar.worked, fullHeightEnd)
           : null;
-  return markup`<g><title>${tooltip}</title>${rect(className, bar.start, body, y, 22)}${gated && clear > bar.worked && rect(`check ${className}`, bar.worked, clear, y, 22)}${bar.end > clear && rect(`check ${className}`, clear, bar.end, y + 19, 3)}${label}</g>`;
+  return markup`<g><title>${tooltip}</title>${rect(className, bar.start, mainPartEnd, y, 22)}${showsCheckWait && fullHeightEnd > bar.worked && rect(`check ${className}`, bar.worked, fullHeightEnd, y, 22)}${bar.end > fullHeightEnd && rect(`check ${className}`, fullHeightEnd, bar.end, y + 19, 3)}${label}</g>`;
 }
 
 /** The most agents that ran at the same time. The chart's samples would miss short attempts. */
@@ -288,18 +288,18 @@ function timeScale(begin: number, end: number, spans: readonly { readonly start:
     busyUntil = Math.max(busyUntil, span.end);
   }
   const idle = folds.reduce((sum, fold) => sum + fold.to - fold.from, 0);
-  const shareOfWork = 0.985 - folds.length * FOLDED; // leaves a margin so that the last dot is not clipped
-  const work = end - begin - idle;
+  const shareOfWork = 0.985 - folds.length * FOLD_WIDTH_SHARE; // leaves a margin so that the last dot is not clipped
+  const activeMs = end - begin - idle;
   const at = (time: number): number => {
     let share = 0;
-    let before = 0;
+    let foldedMs = 0;
     for (const fold of folds) {
       if (time <= fold.from) break;
       const inside = Math.min(time, fold.to) - fold.from;
-      before += inside;
-      share += (inside / (fold.to - fold.from)) * FOLDED;
+      foldedMs += inside;
+      share += (inside / (fold.to - fold.from)) * FOLD_WIDTH_SHARE;
     }
-    return Math.min(1, Math.max(0, share + ((time - begin - before) / work) * shareOfWork));
+    return Math.min(1, Math.max(0, share + ((time - begin - foldedMs) / activeMs) * shareOfWork));
   };
   // Inverts `at` by bisection.
   const back = (share: number): number => {
@@ -312,7 +312,7 @@ function timeScale(begin: number, end: number, spans: readonly { readonly start:
     return share > at(end) ? end + 1 : (low + high) / 2;
   };
   const steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21_600, 86_400].map((seconds) => seconds * 1000);
-  const step = steps.find((each) => work / each <= 7) ?? Math.ceil(work / 7);
+  const step = steps.find((each) => activeMs / each <= 7) ?? Math.ceil(activeMs / 7);
   const ticks = (zero: number): { time: number; text: string }[] => {
     const list: { time: number; text: string }[] = [];
     for (let time = zero; time <= end && list.length < 60; time += step) {

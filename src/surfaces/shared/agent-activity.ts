@@ -49,25 +49,25 @@ export class ActivityWatch {
     for (const task of tasks) {
       if (task.attempts.length === 0) continue;
       const { id } = task.spec;
-      const known = this.#tasks.get(id) ?? { record: null, closedFence: -1, trackers: [] };
-      this.#tasks.set(id, known);
+      const tracked = this.#tasks.get(id) ?? { record: null, closedFence: -1, trackers: [] };
+      this.#tasks.set(id, tracked);
       // An unchanged task without a running agent cannot have new events.
-      if (known.record === task && !hasProcess(task)) continue;
-      known.record = task;
+      if (tracked.record === task && !hasProcess(task)) continue;
+      tracked.record = task;
       for (const { fence, outcome } of task.attempts) {
-        if (fence <= known.closedFence) continue;
+        if (fence <= tracked.closedFence) continue;
         // The first poll skips the transcripts of attempts that have already ended.
         if (!this.#isFirst || outcome === 'running') {
-          if (known.trackers[0]?.activity.fence !== fence)
-            known.trackers = roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts));
-          for (const tracker of known.trackers) steps.push(tracker.read());
+          if (tracked.trackers[0]?.activity.fence !== fence)
+            tracked.trackers = roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts));
+          for (const tracker of tracked.trackers) steps.push(tracker.read());
         }
-        if (outcome !== 'running') [known.closedFence, known.trackers] = [fence, []];
+        if (outcome !== 'running') [tracked.closedFence, tracked.trackers] = [fence, []];
       }
     }
-    const news = this.#isFirst ? [] : steps.flat();
+    const newSteps = this.#isFirst ? [] : steps.flat();
     this.#isFirst = false;
-    return news;
+    return newSteps;
   }
 
   /** A task's activity as of the last `poll`. Null if no agent is working on it, or the agent has printed nothing yet. */
@@ -117,13 +117,13 @@ class Tracker {
       const whole = event.text.trim();
       const line = event === lastPlain ? whole.slice(Math.max(whole.lastIndexOf('\n'), whole.lastIndexOf('\r')) + 1) : whole;
       const text = line.length > TEXT_MAX ? `${line.slice(0, TEXT_MAX - 3).replace(/\p{Cs}$/u, '')}...` : line;
-      this.#note(event, text);
+      this.#updateActivity(event, text);
       return [{ task, fence, role, kind: event.type, tool: event.tool ?? null, text }];
     });
   }
 
   /** Updates `activity` from an event. Plain output counts as the last message only until the agent has sent a real message. */
-  #note({ type, tool }: TranscriptEvent, text: string): void {
+  #updateActivity({ type, tool }: TranscriptEvent, text: string): void {
     const isPlain = type === 'stdout' || type === 'stderr';
     if (isPlain && this.#hasMessage) return;
     this.#hasMessage ||= type === 'message';

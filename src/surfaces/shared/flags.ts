@@ -290,8 +290,8 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
           `skein ${command} has no flag ${word}; to pass it as an argument, put it last, after --`,
           `skein help ${command}`,
         );
-      const near = hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
-      return usage(`skein ${command} has no flag ${token.rawName}${near}`, `skein help ${command}`);
+      const suggestion = hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
+      return usage(`skein ${command} has no flag ${token.rawName}${suggestion}`, `skein help ${command}`);
     }
     if (flag.type === 'boolean' && token.value !== undefined)
       return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${command}`);
@@ -310,8 +310,8 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
   const given = new Map(Object.entries(values).map(([name, value]) => [name, [value].flat().map(String)]));
   const converted = new Map<string, readonly unknown[]>();
   for (const [name, flag] of given.has('help') ? [] : Object.entries(flags)) {
-    const related = checkRelations(command, name, flags, given);
-    if (!related.ok) return related;
+    const relationCheck = checkRelations(command, name, flags, given);
+    if (!relationCheck.ok) return relationCheck;
     const type = declaredType(flag, positionals[0]);
     if (type === null) continue;
     const outcome = convertValues(command, name, type, given.get(name) ?? []);
@@ -319,7 +319,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     converted.set(name, outcome.value);
   }
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the flag's declared type determines it
-  const typed = <T>(name: string): readonly T[] => {
+  const convertedValues = <T>(name: string): readonly T[] => {
     if (given.has(name) && !converted.has(name)) throw new Error(`skein ${command} declares no type for --${name}`);
     return (converted.get(name) ?? []) as readonly T[];
   };
@@ -334,9 +334,9 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       text: (name) => (typeof values[name] === 'string' ? values[name] : null),
       all: (name) => (Array.isArray(values[name]) ? values[name].filter((value) => typeof value === 'string') : []),
       on: (name) => values[name] === true,
-      number: (name) => typed<number>(name)[0] ?? null,
-      value: <T>(name: string) => typed<T>(name)[0] ?? null,
-      values: typed,
+      number: (name) => convertedValues<number>(name)[0] ?? null,
+      value: <T>(name: string) => convertedValues<T>(name)[0] ?? null,
+      values: convertedValues,
     },
   };
 }

@@ -44,10 +44,21 @@ export async function readReview(deployment: Deployment, words: readonly string[
   const { diffs } = await runs.evidence(run, changes);
   const held = tasks.map(({ id, title, attempts, needsReview = [], flagged, verdicts }, i) => {
     const [{ agent, files, filesTotal, said = '' }, change] = [attempts.at(-1)!, changes[i]!];
-    const which = `${run} ${shellWord(id)} --change ${change.slice(0, 12)}`;
-    const commands = { approve: `skein approve ${which}`, reject: `skein reject ${which} -m REASON` };
-    const why = { reasons: needsReview, ...(flagged === undefined ? {} : { flagged }), verdicts };
-    return { task: id, title, agent, change, ...why, files, filesTotal, said, diff: diffs.get(change) ?? null, ...commands };
+    const commandArguments = `${run} ${shellWord(id)} --change ${change.slice(0, 12)}`;
+    const commands = { approve: `skein approve ${commandArguments}`, reject: `skein reject ${commandArguments} -m REASON` };
+    const reviewReasons = { reasons: needsReview, ...(flagged === undefined ? {} : { flagged }), verdicts };
+    return {
+      task: id,
+      title,
+      agent,
+      change,
+      ...reviewReasons,
+      files,
+      filesTotal,
+      said,
+      diff: diffs.get(change) ?? null,
+      ...commands,
+    };
   });
   return { run, tasks, held, named, messages };
 }

@@ -57,13 +57,14 @@ export function continueCommands({ run, halts, exit, reason, tasks }: RunSummary
   if (halts.some(({ ends }) => ends === '')) return [];
   // If the run stopped at a limit, a plain resume would hit it again. The explanation of the exit code (`exit.why`) then contains
   // a resume command with a higher limit, so extract that.
-  const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
+  const [resumeCommand = `skein resume ${run}`] =
+    /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
   const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : [])).slice(0, REPLIES_SHOWN);
   // Do not suggest a resume if the run only waits for a person, and has no other task that could start.
-  const onlyReview =
+  const needsOnlyPerson =
     awaitsPerson(reason) && tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
-  return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(onlyReview ? [] : [higher])];
+  return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(needsOnlyPerson ? [] : [resumeCommand])];
 }
 
 /** The status text for a task that was still unfinished when its run stopped. */

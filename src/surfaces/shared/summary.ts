@@ -44,8 +44,8 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
   const { spec } = run;
   const halts = haltsCoveringRun(view, context.halts ?? []);
   // If a halt stopped the run, the run's `detail` starts with the id of that halt.
-  const stoppedIt = ({ id }: HaltRow | RunSummary['halts'][number]): boolean => run.detail.startsWith(`${id} `);
-  const halt = run.phase === 'stopped' ? (halts.find(stoppedIt) ?? halts[0]) : undefined;
+  const causedStop = ({ id }: HaltRow | RunSummary['halts'][number]): boolean => run.detail.startsWith(`${id} `);
+  const halt = run.phase === 'stopped' ? (halts.find(causedStop) ?? halts[0]) : undefined;
   return {
     schema: 'skein.run-summary.v1',
     run: spec.run,
@@ -105,14 +105,14 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
  */
 export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
-  const missing = tasks.filter((task) => task.spec.given && task.state !== 'landed');
+  const unfinished = tasks.filter((task) => task.spec.given && task.state !== 'landed');
   // Some checks cannot judge a change. `tipBaseline` has the results for the branch's tip once they differ from the baseline.
   if (run.reason === 'baseline-failed' && ((run.tipBaseline ?? run.baseline)?.unusable ?? []).length > 0) {
-    const paid = tasks.some(({ attempts }) => attempts.length > 0);
-    const what = paid ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
-    const ways =
+    const hasAttempts = tasks.some(({ attempts }) => attempts.length > 0);
+    const what = hasAttempts ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
+    const remedies =
       'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
-    return { code: paid ? 1 : 4, why: `${what}. ${run.detail} ${ways}` };
+    return { code: hasAttempts ? 1 : 4, why: `${what}. ${run.detail} ${remedies}` };
   }
   if (run.reason === 'baseline-failed')
     return { code: 4, why: withDetail(run, 'the checks could not run on the starting commit') };
@@ -140,7 +140,7 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
   const asking = tasks.filter(({ state }) => state === 'needs-input');
   if (held.length + asking.length > 0) {
-    const failed = missing.filter(({ state }) => state === 'open' || state === 'failed');
+    const failed = unfinished.filter(({ state }) => state === 'open' || state === 'failed');
     const review = `${held.join(', ')} ${held.length === 1 ? 'needs' : 'need'} review: skein review ${run.spec.run}`;
     const ids = asking.map(({ spec }) => spec.id);
     const parts = [
@@ -153,17 +153,17 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
     return { code: 1, why: parts.join('; ') };
   }
   // An attempt's `over` is the resource limit that ended it. Exit with 3 if such limits explain every unfinished task.
-  const limited = missing.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
-  if (limited.length > 0 && missing.every((task) => limited.includes(task) || task.state === 'blocked'))
+  const limited = unfinished.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
+  if (limited.length > 0 && unfinished.every((task) => limited.includes(task) || task.state === 'blocked'))
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
-  if (missing.length > 0) return { code: 1, why: notDoneText(missing) };
+  if (unfinished.length > 0) return { code: 1, why: notDoneText(unfinished) };
   if (run.phase === 'stopped')
     return { code: 1, why: withDetail(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
   if (context.failOnOpen) {
     // A task that Skein found and no agent attempted is only a suggestion, unless it is for a failing check (the goal `red`).
-    const offered = ({ spec, attempts }: work.TaskRecord): boolean =>
+    const isSuggestion = ({ spec, attempts }: work.TaskRecord): boolean =>
       !spec.given && spec.goal !== null && spec.goal !== 'red' && attempts.length === 0;
-    const open = tasks.filter((task) => task.state !== 'landed' && !offered(task)).map((task) => task.spec.id);
+    const open = tasks.filter((task) => task.state !== 'landed' && !isSuggestion(task)).map((task) => task.spec.id);
     const bad = tasks.length > 0 ? [] : (run.baseline?.verdicts ?? []).filter((verdict) => verdict.status !== 'green');
     const left = [...open, ...bad.map((verdict) => verdict.check)];
     if (left.length > 0) return { code: 1, why: `not done or failing (--fail-on open): ${left.join(', ')}` };
@@ -207,8 +207,8 @@ function timeLimitText(run: work.RunRecord): string {
   return `stopped by the time limit of ${formatDuration(limits.wallTime)}${during}; continue with skein resume ${id} --max-minutes ${minutes} --yes`;
 }
 
-function withDetail(run: work.RunRecord, otherwise: string): string {
-  return run.detail === '' ? otherwise : `${otherwise}: ${run.detail}`;
+function withDetail(run: work.RunRecord, message: string): string {
+  return run.detail === '' ? message : `${message}: ${run.detail}`;
 }
 
 export function planDocument(prepared: Prepared, repository: string, versions: RunSummary['versions']): PlanDocument {
@@ -282,9 +282,9 @@ function limitsDocument(limits: work.Limits): RunSummary['limits'] {
 /** The halts that cover the whole run, or its agents while it has unfinished tasks. */
 function haltsCoveringRun({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
   const { spec } = run;
-  const over = tasks.every(({ state }) => state === 'landed' || state === 'open' || state === 'failed');
-  const parts = over ? [] : spec.agents.flatMap(({ name, scopes = [] }) => [`agent/${name}`, ...scopes]);
-  const scopes = new Set(['global', `run/${spec.run}`, ...(spec.scopes ?? []), ...parts]);
+  const isAllDone = tasks.every(({ state }) => state === 'landed' || state === 'open' || state === 'failed');
+  const agentScopes = isAllDone ? [] : spec.agents.flatMap(({ name, scopes = [] }) => [`agent/${name}`, ...scopes]);
+  const scopes = new Set(['global', `run/${spec.run}`, ...(spec.scopes ?? []), ...agentScopes]);
   return halts
     .filter(({ scope }) => run.phase !== 'finished' && scopes.has(scope))
     .map((row) => {
@@ -304,11 +304,19 @@ function usageByAgent({ run, tasks }: RunView): RunSummary['used'] {
   const reviewer = run.spec.reviewer?.name;
   const reviewers = reviewer !== undefined && run.used?.[reviewer] !== undefined ? [reviewer] : [];
   return [...new Set([...attempts.map(({ agent }) => agent), ...reviewers])].map((agent) => {
-    const own = attempts.filter((attempt) => attempt.agent === agent);
+    const agentAttempts = attempts.filter((attempt) => attempt.agent === agent);
     const { cost, tokens, ...cached } = run.used?.[agent] ?? { cost: 0, tokens: 0 };
-    const known =
-      agent === reviewer ? cost > 0 || run.spec.reviewer?.attemptPrice !== null : own.every((attempt) => attempt.cost !== null);
-    return { agent, attempts: own.length, cost: known ? cost : 'unknown', tokens: tokens === 0 ? 'unknown' : tokens, ...cached };
+    const isCostKnown =
+      agent === reviewer
+        ? cost > 0 || run.spec.reviewer?.attemptPrice !== null
+        : agentAttempts.every((attempt) => attempt.cost !== null);
+    return {
+      agent,
+      attempts: agentAttempts.length,
+      cost: isCostKnown ? cost : 'unknown',
+      tokens: tokens === 0 ? 'unknown' : tokens,
+      ...cached,
+    };
   });
 }
 

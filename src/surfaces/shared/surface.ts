@@ -82,9 +82,9 @@ export interface Reply {
  * Awaits a command, prints its reply or its `ProblemError`, and returns the exit code. If the command resolves with only an exit
  * code, it has printed its own output.
  */
-export async function conclude(surface: Surface, json: boolean, ending: Promise<ExitCode | Reply>): Promise<ExitCode> {
+export async function conclude(surface: Surface, json: boolean, commandResult: Promise<ExitCode | Reply>): Promise<ExitCode> {
   try {
-    const reply = await ending;
+    const reply = await commandResult;
     if (typeof reply === 'number') return reply;
     emit(surface, json, reply.document, reply.text);
     return reply.exit ?? 0;

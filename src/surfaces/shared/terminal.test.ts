@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import stringWidth from 'string-width';
 import { describe, expect, test } from 'vitest';
-import { bytes, cells, clean, clip, money, styleFor, table } from './terminal.ts';
+import { bytes, displayWidth, clean, clip, money, styleFor, table } from './terminal.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 
 const style = (env: Record<string, string> = {}, over = {}): ReturnType<typeof styleFor> =>
@@ -29,17 +29,17 @@ describe('a terminal', () => {
   });
 
   test('wide letters count two columns, combining ones none', () => {
-    expect([cells('abc'), cells('日本'), cells('e\u0301'), cells('👍')]).toEqual([3, 4, 1, 2]);
+    expect([displayWidth('abc'), displayWidth('日本'), displayWidth('e\u0301'), displayWidth('👍')]).toEqual([3, 4, 1, 2]);
   });
 
   test('an emoji takes two columns, however many code points it has', () => {
-    expect(['\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '❤️'].map(cells)).toEqual([2, 2, 2, 2, 2]);
+    expect(['\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '❤️'].map(displayWidth)).toEqual([2, 2, 2, 2, 2]);
   });
 
   test('the fast path agrees with the Unicode tables', () => {
     for (let code = 0; code < 0x28_00; code++) {
       const char = String.fromCodePoint(code);
-      if (cells(char) !== stringWidth(char)) expect.fail(`U+${code.toString(16)}`);
+      if (displayWidth(char) !== stringWidth(char)) expect.fail(`U+${code.toString(16)}`);
     }
   });
 
@@ -50,7 +50,7 @@ describe('a terminal', () => {
     fc.assert(
       fc.property(graphemes, fc.nat(12), (parts, width) => {
         const clipped = clip(style(), parts.join(''), width);
-        expect(cells(clipped)).toBeLessThanOrEqual(width);
+        expect(displayWidth(clipped)).toBeLessThanOrEqual(width);
         expect(['', ...parts.map((_, i) => parts.slice(0, i + 1).join(''))]).toContain(clipped.replace(/…$/, ''));
       }),
     );
@@ -62,7 +62,7 @@ describe('a terminal', () => {
       fc.property(fc.array(word, { minLength: 1, maxLength: 5 }), fc.constantFrom(60, 80, 120), (titles, width) => {
         const rows = titles.map((title) => [{ text: '+' }, { text: 'T1' }, { text: title }, { text: '1 file' }]);
         for (const line of table({ ...style({ NO_COLOR: '1' }), width }, rows, [2]))
-          expect(cells(line)).toBeLessThanOrEqual(width);
+          expect(displayWidth(line)).toBeLessThanOrEqual(width);
       }),
     );
     expect(clip(style(), 'speed up the lexer', 10)).toBe('speed up …');

@@ -21,13 +21,13 @@ type Env = Readonly<Record<string, string | undefined>>;
 export function styleFor(terminal: { isTTY: boolean; columns: number; colors: number }, env: Env, platform: string): Style {
   const forced = env.FORCE_COLOR !== undefined && env.FORCE_COLOR !== '0' && env.FORCE_COLOR !== '';
   const plain = (env.NO_COLOR ?? '') !== '' || env.TERM === 'dumb' || (!forced && (!terminal.isTTY || terminal.colors < 4));
-  const many = terminal.colors >= 8;
+  const has256Colors = terminal.colors >= 8;
   const codes: Record<Tone, string> = {
     plain: '',
     dim: '2',
     strong: '1',
-    conflict: many ? '38;5;141' : '35',
-    alarm: many ? '38;5;202' : '31',
+    conflict: has256Colors ? '38;5;141' : '35',
+    alarm: has256Colors ? '38;5;202' : '31',
   };
   const locale = env.LC_ALL || env.LC_CTYPE || env.LANG || '';
   return {
@@ -73,7 +73,7 @@ let stringWidth: typeof import('string-width').default | undefined;
 let segmenter: Intl.Segmenter | undefined;
 
 /** The number of terminal columns that the text takes. The Unicode tables load on first use, because most output needs none. */
-export function cells(text: string): number {
+export function displayWidth(text: string): number {
   if (NARROW.test(text)) return text.length;
   stringWidth ??= (createRequire(import.meta.url)('string-width') as typeof import('string-width')).default;
   return stringWidth(text);
@@ -81,7 +81,7 @@ export function cells(text: string): number {
 
 /** Shortens the text to at most `width` columns, ending in an ellipsis if one fits. Never splits a grapheme. */
 export function clip(style: Style, text: string, width: number): string {
-  if (cells(text) <= width) return text;
+  if (displayWidth(text) <= width) return text;
   const mark = symbol(style, 'ellipsis');
   return width < mark.length ? prefix(text, width) : prefix(text, width - mark.length) + mark;
 }
@@ -90,14 +90,14 @@ function prefix(text: string, width: number): string {
   if (NARROW.test(text)) return text.slice(0, Math.max(0, width));
   let used = 0;
   for (const { segment, index } of (segmenter ??= new Intl.Segmenter()).segment(text)) {
-    used += cells(segment);
+    used += displayWidth(segment);
     if (used > width) return text.slice(0, index);
   }
   return text;
 }
 
 export function pad(text: string, width: number): string {
-  return text + ' '.repeat(Math.max(0, width - cells(text)));
+  return text + ' '.repeat(Math.max(0, width - displayWidth(text)));
 }
 
 export interface Cell {
@@ -114,14 +114,14 @@ const FLEX_MIN = 12;
  */
 export function table(style: Style, rows: readonly (readonly Cell[])[], flex: readonly number[], indent = 2): string[] {
   const columns = Math.max(0, ...rows.map((row) => row.length));
-  const widths = Array.from({ length: columns }, (_, i) => Math.max(0, ...rows.map((row) => cells(row[i]?.text ?? ''))));
+  const widths = Array.from({ length: columns }, (_, i) => Math.max(0, ...rows.map((row) => displayWidth(row[i]?.text ?? ''))));
   const gaps = 2 * Math.max(0, widths.filter((width) => width > 0).length - 1);
-  let over = indent + gaps + widths.reduce((sum, width) => sum + width, 0) - style.width;
+  let excessWidth = indent + gaps + widths.reduce((sum, width) => sum + width, 0) - style.width;
   for (const column of flex) {
     const width = widths[column] ?? 0;
-    const less = Math.max(0, Math.min(over, width - FLEX_MIN));
-    widths[column] = width - less;
-    over -= less;
+    const reduction = Math.max(0, Math.min(excessWidth, width - FLEX_MIN));
+    widths[column] = width - reduction;
+    excessWidth -= reduction;
   }
   return rows.map((row) => {
     const parts = row.flatMap((cell, i) => {
@@ -139,7 +139,7 @@ export function wrap(style: Style, text: string, indent: number): string[] {
   const lines: string[] = [];
   let line = '';
   for (const word of text.split(' ')) {
-    if (line !== '' && cells(line) + 1 + cells(word) + indent > style.width) {
+    if (line !== '' && displayWidth(line) + 1 + displayWidth(word) + indent > style.width) {
       lines.push(' '.repeat(indent) + line);
       line = word;
     } else line = line === '' ? word : `${line} ${word}`;
@@ -153,9 +153,9 @@ export function wrap(style: Style, text: string, indent: number): string[] {
  */
 export function beside(style: Style, lead: string, leadCells: number, text: string, linesMax: number): string[] {
   const lines = wrap(style, text, leadCells).map((line) => line.slice(leadCells));
-  const kept = lines.slice(0, linesMax);
-  if (kept.length < lines.length) kept[kept.length - 1] = `${kept.at(-1)!} ${symbol(style, 'ellipsis')}`;
-  return kept.map((line, i) => (i === 0 ? lead : ' '.repeat(leadCells)) + line);
+  const shownLines = lines.slice(0, linesMax);
+  if (shownLines.length < lines.length) shownLines[shownLines.length - 1] = `${shownLines.at(-1)!} ${symbol(style, 'ellipsis')}`;
+  return shownLines.map((line, i) => (i === 0 ? lead : ' '.repeat(leadCells)) + line);
 }
 
 /** Formats a duration as minutes and seconds, such as `2:05`. */
@@ -187,6 +187,6 @@ export function bytes(count: number | null): string {
   return `${unit === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${count} ${count === 1 ? one : many}`;
+export function plural(count: number, one: string, has256Colors = `${one}s`): string {
+  return `${count} ${count === 1 ? one : has256Colors}`;
 }

@@ -2,7 +2,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Check } from 'typebox/value';
 import type { HaltRow } from '../../../src/index.ts';
-import { cells } from '../../../src/surfaces/shared/terminal.ts';
+import { displayWidth } from '../../../src/surfaces/shared/terminal.ts';
 import { PlanDocument, ProblemDocument, RunEvent, RunSummary } from '../../../src/surfaces/shared/index.ts';
 import {
   attempt,
@@ -140,7 +140,7 @@ describe('skein run on a terminal', () => {
       .split('\n')
       .slice(3)
       .map((line) => stripVTControlCharacters(line));
-    expect(frames.filter((line) => cells(line) > width)).toEqual([]);
+    expect(frames.filter((line) => displayWidth(line) > width)).toEqual([]);
     expect(frames.join('\n')).toMatch(/▸ {2}parse/);
     expect(frames.join('\n')).toMatch(/◆ {2}lex/);
   });

@@ -19,7 +19,7 @@ export interface Part {
   readonly of: Bundle;
 }
 
-interface Shared {
+interface ClauseBase {
   /**
    * The schemas that the clause was derived from, with all alternatives resolved. A value belongs to the clause exactly if it
    * satisfies all of them.
@@ -28,11 +28,11 @@ interface Shared {
 }
 
 export type Clause =
-  | (Shared & { readonly kind: 'value'; readonly value: unknown })
-  | (Shared & NumberClause)
-  | (Shared & { readonly kind: 'string'; readonly min: number; readonly max: number; readonly patterns: readonly string[] })
-  | (Shared & ArrayClause)
-  | (Shared & ObjectClause);
+  | (ClauseBase & { readonly kind: 'value'; readonly value: unknown })
+  | (ClauseBase & NumberClause)
+  | (ClauseBase & { readonly kind: 'string'; readonly min: number; readonly max: number; readonly patterns: readonly string[] })
+  | (ClauseBase & ArrayClause)
+  | (ClauseBase & ObjectClause);
 
 /** `minOpen` and `maxOpen` mark exclusive bounds, and `multiples` holds every `multipleOf` value. */
 export interface NumberClause {
@@ -161,7 +161,7 @@ export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
     effort.spend();
     const queue = [...todo];
     const base = [...origin];
-    const open = [...choices];
+    const unresolvedChoices = [...choices];
     while (queue.length > 0) {
       const part = queue.pop()!;
       const { schema, of } = part;
@@ -174,12 +174,12 @@ export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
       }
       if (Array.isArray(schema.allOf)) queue.push(...schema.allOf.map((each) => ({ schema: each as JsonSchema, of })));
       if (schema.not !== undefined) base.push({ schema: { not: schema.not }, of });
-      open.push(...schemaChoices(part));
+      unresolvedChoices.push(...schemaChoices(part));
       // `unevaluated*` depends on the sibling keywords that are expanded here. Dropping it only makes the clause accept more.
       const rest = baseSchema(schema, ['unevaluatedProperties', 'unevaluatedItems']);
       if (rest !== true) base.push({ schema: rest, of });
     }
-    const [choice, ...later] = open;
+    const [choice, ...later] = unresolvedChoices;
     if (choice === undefined) {
       addLeafClauses(base, out);
       if (out.length > CLAUSES_MAX) throw new Undecided(`more than ${CLAUSES_MAX} alternatives in one place`);
@@ -201,21 +201,21 @@ function addLeafClauses(base: readonly Part[], out: Clause[]): void {
     if (schema.const !== undefined || Object.hasOwn(schema, 'const')) values = [schema.const];
     if (Array.isArray(schema.enum)) values ??= schema.enum;
   }
-  const literal = (value: unknown): void => {
+  const addValueClause = (value: unknown): void => {
     if (!satisfies(base, value)) return;
     out.push({ kind: 'value', value, origin: [{ schema: { const: value }, of: base[0]?.of ?? NO_BUNDLE }] });
   };
   if (values !== null) {
-    for (const value of values) literal(value);
+    for (const value of values) addValueClause(value);
     return;
   }
-  if (types.has('null')) literal(null);
-  if (types.has('boolean')) for (const value of [false, true]) literal(value);
+  if (types.has('null')) addValueClause(null);
+  if (types.has('boolean')) for (const value of [false, true]) addValueClause(value);
   for (const kind of ['number', 'string', 'array', 'object'] as const) {
     if (!types.has(kind)) continue;
     const origin = [...base, { schema: { type: kind }, of: NO_BUNDLE }];
     const clause = { number: numberClause, string: stringClause, array: arrayClause, object: objectClause }[kind](base);
-    if (!emptyBounds(clause)) out.push({ ...clause, origin });
+    if (!hasEmptyRange(clause)) out.push({ ...clause, origin });
   }
 }
 
@@ -224,16 +224,16 @@ export const NO_BUNDLE: Bundle = { root: true, defs: {}, trouble: [], malformed:
 
 type Bounds = NumberClause | Omit<Extract<Clause, { kind: 'string' }>, 'origin'> | ArrayClause | ObjectClause;
 
-function emptyBounds(clause: Bounds): boolean {
+function hasEmptyRange(clause: Bounds): boolean {
   if (clause.min > clause.max) return true;
   if (clause.kind === 'number' && clause.min === clause.max) return clause.minOpen || clause.maxOpen;
   return clause.kind === 'object' && clause.required.size > clause.max;
 }
 
 const schemas = (base: readonly Part[]): readonly SchemaObject[] => base.map(({ schema }) => schema).filter(isSchemaObject);
-const atLeast = (base: readonly Part[], keyword: string): number =>
+const greatestLowerBound = (base: readonly Part[], keyword: string): number =>
   schemas(base).reduce((most, { [keyword]: value }) => (typeof value === 'number' && value > most ? value : most), 0);
-const atMost = (base: readonly Part[], keyword: string): number =>
+const leastUpperBound = (base: readonly Part[], keyword: string): number =>
   schemas(base).reduce((least, { [keyword]: value }) => (typeof value === 'number' && value < least ? value : least), Infinity);
 
 function numberClause(base: readonly Part[]): NumberClause {
@@ -258,22 +258,27 @@ function numberClause(base: readonly Part[]): NumberClause {
 
 function stringClause(base: readonly Part[]): Omit<Extract<Clause, { kind: 'string' }>, 'origin'> {
   const patterns = schemas(base).flatMap(({ pattern }) => (typeof pattern === 'string' ? [pattern] : []));
-  return { kind: 'string', min: Math.ceil(atLeast(base, 'minLength')), max: Math.floor(atMost(base, 'maxLength')), patterns };
+  return {
+    kind: 'string',
+    min: Math.ceil(greatestLowerBound(base, 'minLength')),
+    max: Math.floor(leastUpperBound(base, 'maxLength')),
+    patterns,
+  };
 }
 
 function arrayClause(base: readonly Part[]): ArrayClause {
   const layers = base.filter(
     ({ schema }) => isSchemaObject(schema) && (schema.items !== undefined || schema.prefixItems !== undefined),
   );
-  let max = Math.floor(atMost(base, 'maxItems'));
+  let max = Math.floor(leastUpperBound(base, 'maxItems'));
   for (const { schema } of layers as { schema: SchemaObject }[]) {
     const prefix = (schema.prefixItems ?? []) as readonly unknown[];
     if (schema.items === false) max = Math.min(max, prefix.length);
-    const never = prefix.indexOf(false);
-    if (never !== -1) max = Math.min(max, never);
+    const firstForbiddenIndex = prefix.indexOf(false);
+    if (firstForbiddenIndex !== -1) max = Math.min(max, firstForbiddenIndex);
   }
   const unique = schemas(base).some(({ uniqueItems }) => uniqueItems === true);
-  return { kind: 'array', min: Math.ceil(atLeast(base, 'minItems')), max, unique, layers };
+  return { kind: 'array', min: Math.ceil(greatestLowerBound(base, 'minItems')), max, unique, layers };
 }
 
 function objectClause(base: readonly Part[]): ObjectClause {
@@ -285,12 +290,18 @@ function objectClause(base: readonly Part[]): ObjectClause {
       isSchemaObject(schema) &&
       ['properties', 'patternProperties', 'additionalProperties'].some((key) => schema[key] !== undefined),
   );
-  let max = Math.floor(atMost(base, 'maxProperties'));
+  let max = Math.floor(leastUpperBound(base, 'maxProperties'));
   for (const { schema } of layers as { schema: SchemaObject }[]) {
     if (schema.additionalProperties === false && Object.keys(schema.patternProperties ?? {}).length === 0)
       max = Math.min(max, Object.keys(schema.properties ?? {}).length);
   }
-  return { kind: 'object', min: Math.max(Math.ceil(atLeast(base, 'minProperties')), required.size), max, required, layers };
+  return {
+    kind: 'object',
+    min: Math.max(Math.ceil(greatestLowerBound(base, 'minProperties')), required.size),
+    max,
+    required,
+    layers,
+  };
 }
 
 // ---- items and properties of a clause ----

@@ -67,10 +67,10 @@ export class Inclusion {
   /** Proves that `inner` is included in `outer`. Returns null on success. */
   prove(inner: readonly Part[], outer: readonly Part[], path = '', depth = 0): NotShown | null {
     this.#effort.spend();
-    const goals = outer.filter((part) => part.schema !== true && !inner.some((each) => this.#same(each, part)));
+    const goals = outer.filter((part) => part.schema !== true && !inner.some((each) => this.#isSameSchema(each, part)));
     if (goals.length === 0) return null;
     if (depth > DEPTH_MAX) throw new Undecided(`${path || '/'}: the schema is nested too deeply to compare`);
-    const key = `${this.#key(inner)}<${this.#key(goals)}`;
+    const key = `${this.#cacheKey(inner)}<${this.#cacheKey(goals)}`;
     const before = this.#inProgress.get(key);
     if (before !== undefined && before < depth) return null;
     if (before === undefined) this.#inProgress.set(key, depth);
@@ -78,7 +78,7 @@ export class Inclusion {
       for (const clause of toClauses(inner, this.#effort)) {
         if (this.#isEmpty(clause, 0)) continue;
         for (const goal of goals) {
-          const failure = this.#fits(clause, goal, path, depth, 0);
+          const failure = this.#proveGoal(clause, goal, path, depth, 0);
           if (failure !== null) return failure;
         }
       }
@@ -89,12 +89,12 @@ export class Inclusion {
   }
 
   /** Proves that every document of `clause` satisfies `goal`. Returns null on success. */
-  #fits(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
+  #proveGoal(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     this.#effort.spend();
     if (this.#nesting > NESTING_MAX) throw new Undecided(`${path || '/'}: a reference is circular`);
     this.#nesting += 1;
     try {
-      return this.#fitsHere(clause, goal, path, depth, splits);
+      return this.#proveKeywords(clause, goal, path, depth, splits);
     } finally {
       this.#nesting -= 1;
     }
@@ -104,40 +104,40 @@ export class Inclusion {
    * Proves each combinator of the goal (`$ref`, `allOf`, `anyOf`, `oneOf`, `not`, `if` and dependencies), and then its other
    * keywords.
    */
-  #fitsHere(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
+  #proveKeywords(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     const { schema, of } = goal;
-    if (schema === true || clause.origin.some((each) => this.#same(each, goal))) return null;
+    if (schema === true || clause.origin.some((each) => this.#isSameSchema(each, goal))) return null;
     if (schema === false) return { path, rule: 'no value is allowed here any more' };
     if (clause.kind === 'value')
       return satisfies([goal], clause.value)
         ? null
         : { path, rule: `${JSON.stringify(clause.value)?.slice(0, 80)} is not allowed` };
     const part = (each: unknown): Part => ({ schema: each as JsonSchema, of });
-    const fitsGoal = (each: Part): NotShown | null => this.#fits(clause, each, path, depth, splits);
+    const fitsGoal = (each: Part): NotShown | null => this.#proveGoal(clause, each, path, depth, splits);
     let failure: NotShown | null = null;
     if (schema.$ref !== undefined) failure ??= fitsGoal(deref(goal));
     if (Array.isArray(schema.allOf)) for (const each of schema.allOf) failure ??= fitsGoal(part(each));
-    if (Array.isArray(schema.anyOf)) failure ??= this.#union(clause, schema.anyOf.map(part), path, depth, splits, false);
-    if (Array.isArray(schema.oneOf)) failure ??= this.#union(clause, schema.oneOf.map(part), path, depth, splits, true);
+    if (Array.isArray(schema.anyOf)) failure ??= this.#proveUnion(clause, schema.anyOf.map(part), path, depth, splits, false);
+    if (Array.isArray(schema.oneOf)) failure ??= this.#proveUnion(clause, schema.oneOf.map(part), path, depth, splits, true);
     if (schema.not !== undefined && failure === null && !this.#isDisjoint(clause, part(schema.not), depth))
       failure = { path, rule: 'not' };
     if (schema.if !== undefined) {
       const condition = part(schema.if);
-      const branch = (with_: Part, then: unknown): NotShown | null =>
-        then === undefined ? null : this.#allClausesFit([...clause.origin, with_], part(then), path, depth, splits);
+      const branch = (assumption: Part, then: unknown): NotShown | null =>
+        then === undefined ? null : this.#proveAllClauses([...clause.origin, assumption], part(then), path, depth, splits);
       failure ??= branch(condition, schema.then);
       failure ??= branch(part({ not: schema.if }), schema.else);
     }
-    if (clause.kind === 'object') failure ??= this.#dependencies(clause, schema, part, path, depth, splits);
+    if (clause.kind === 'object') failure ??= this.#proveDependencies(clause, schema, part, path, depth, splits);
     if (failure !== null) return failure;
     const base = baseSchema(schema);
-    return base === true ? null : this.#base(clause, { schema: base, of }, path, depth, splits);
+    return base === true ? null : this.#proveBaseSchema(clause, { schema: base, of }, path, depth, splits);
   }
 
-  #allClausesFit(inner: readonly Part[], goal: Part, path: string, depth: number, splits: number): NotShown | null {
+  #proveAllClauses(inner: readonly Part[], goal: Part, path: string, depth: number, splits: number): NotShown | null {
     for (const clause of toClauses(inner, this.#effort)) {
       if (this.#isEmpty(clause, 0)) continue;
-      const failure = this.#fits(clause, goal, path, depth, splits);
+      const failure = this.#proveGoal(clause, goal, path, depth, splits);
       if (failure !== null) return failure;
     }
     return null;
@@ -147,10 +147,17 @@ export class Inclusion {
    * Proves that the clause satisfies a union of `parts`. One branch must cover the whole clause, and for `oneOf` all other
    * branches must be disjoint from it. Failing that, a case split is tried.
    */
-  #union(clause: Clause, parts: readonly Part[], path: string, depth: number, splits: number, isOneOf: boolean): NotShown | null {
+  #proveUnion(
+    clause: Clause,
+    parts: readonly Part[],
+    path: string,
+    depth: number,
+    splits: number,
+    isOneOf: boolean,
+  ): NotShown | null {
     let first: NotShown | null = null;
     for (const part of parts) {
-      const failure = this.#fits(clause, part, path, depth, splits);
+      const failure = this.#proveGoal(clause, part, path, depth, splits);
       if (failure === null) {
         if (!isOneOf || parts.every((other) => other === part || this.#isDisjoint(clause, other, depth))) return null;
         first = { path, rule: 'oneOf: two alternatives could both match' };
@@ -160,12 +167,12 @@ export class Inclusion {
       schema: { [isOneOf ? 'oneOf' : 'anyOf']: parts.map(({ schema }) => schema) },
       of: parts[0]?.of ?? NO_BUNDLE,
     };
-    return this.#split(clause, goal, parts, path, depth, splits)
+    return this.#proveByCases(clause, goal, parts, path, depth, splits)
       ? null
       : { path, rule: parts.length === 1 ? first!.rule : isOneOf ? 'oneOf' : 'anyOf' };
   }
 
-  #dependencies(
+  #proveDependencies(
     clause: Clause & ObjectClause,
     schema: SchemaObject,
     part: (each: unknown) => Part,
@@ -175,11 +182,11 @@ export class Inclusion {
   ): NotShown | null {
     const present = (name: string): readonly Part[] => [...clause.origin, part({ required: [name] })];
     for (const [name, names] of Object.entries(schema.dependentRequired ?? {})) {
-      const failure = this.#allClausesFit(present(name), part({ required: names }), path, depth, splits);
+      const failure = this.#proveAllClauses(present(name), part({ required: names }), path, depth, splits);
       if (failure !== null) return { path, rule: `dependentRequired ${name}` };
     }
     for (const [name, each] of Object.entries(schema.dependentSchemas ?? {})) {
-      const failure = this.#allClausesFit(present(name), part(each), path, depth, splits);
+      const failure = this.#proveAllClauses(present(name), part(each), path, depth, splits);
       if (failure !== null) return { path, rule: `dependentSchemas ${name}` };
     }
     return null;
@@ -191,7 +198,7 @@ export class Inclusion {
     for (const each of clause.origin) {
       if (isSchemaObject(each.schema) && each.schema.not !== undefined) {
         const excluded: Part = { schema: each.schema.not as JsonSchema, of: each.of };
-        if (this.#same(excluded, other) || this.prove([other], [excluded], '', depth) === null) return true;
+        if (this.#isSameSchema(excluded, other) || this.prove([other], [excluded], '', depth) === null) return true;
       }
     }
     return toClauses([...clause.origin, other], this.#effort).every((both) => this.#isEmpty(both, 0));
@@ -204,13 +211,13 @@ export class Inclusion {
    * branch. Numbers are split by range, and short arrays by length. Objects are split on one property: by its presence if it is
    * optional, and otherwise by its value or type. Returns true if every case of some split fits.
    */
-  #split(clause: Clause, goal: Part, parts: readonly Part[], path: string, depth: number, splits: number): boolean {
+  #proveByCases(clause: Clause, goal: Part, parts: readonly Part[], path: string, depth: number, splits: number): boolean {
     if (splits >= SPLITS_MAX) return false;
     const allCasesFit = (pieces: readonly SchemaObject[]): boolean =>
       pieces.length > 0 &&
       pieces.every(
         (piece) =>
-          this.#allClausesFit([...clause.origin, { schema: piece, of: NO_BUNDLE }], goal, path, depth, splits + 1) === null,
+          this.#proveAllClauses([...clause.origin, { schema: piece, of: NO_BUNDLE }], goal, path, depth, splits + 1) === null,
       );
     if (clause.kind === 'number') return allCasesFit(this.#splitRange(clause, parts));
     if (clause.kind === 'array' && clause.max <= 8) {
@@ -258,9 +265,9 @@ export class Inclusion {
         if (Number.isFinite(each.min)) boundaries.set(each.min, !each.minOpen);
       }
     }
-    for (const [at, below] of boundaries) {
+    for (const [at, cutsBelow] of boundaries) {
       if (at <= clause.min || at >= clause.max) continue;
-      return below ? [{ exclusiveMaximum: at }, { minimum: at }] : [{ maximum: at }, { exclusiveMinimum: at }];
+      return cutsBelow ? [{ exclusiveMaximum: at }, { minimum: at }] : [{ maximum: at }, { exclusiveMinimum: at }];
     }
     return [];
   }
@@ -270,7 +277,13 @@ export class Inclusion {
   /**
    * Proves a goal that has no combinators: first its type, then `const` or `enum`, and then the keywords of the clause's type.
    */
-  #base(clause: Exclude<Clause, { kind: 'value' }>, goal: Part, path: string, depth: number, splits: number): NotShown | null {
+  #proveBaseSchema(
+    clause: Exclude<Clause, { kind: 'value' }>,
+    goal: Part,
+    path: string,
+    depth: number,
+    splits: number,
+  ): NotShown | null {
     const schema = goal.schema as SchemaObject;
     const failWith = (rule: string): NotShown => ({ path, rule });
     if (schema.type !== undefined) {
@@ -282,22 +295,22 @@ export class Inclusion {
     for (const keyword of ['unevaluatedProperties', 'unevaluatedItems']) {
       if (schema[keyword] !== undefined) return failWith(keyword);
     }
-    const sets = Object.hasOwn(schema, 'const') ? [schema.const] : Array.isArray(schema.enum) ? schema.enum : null;
-    if (sets !== null) {
-      const parts = sets.map((value) => ({ schema: { const: value }, of: NO_BUNDLE }));
+    const allowedValues = Object.hasOwn(schema, 'const') ? [schema.const] : Array.isArray(schema.enum) ? schema.enum : null;
+    if (allowedValues !== null) {
+      const parts = allowedValues.map((value) => ({ schema: { const: value }, of: NO_BUNDLE }));
       const { const: _const, enum: _enum, ...rest } = schema;
-      if (sets.length === 0 || splits >= SPLITS_MAX || !this.#isWithinEnum(clause, parts)) return failWith('enum');
-      return Object.keys(rest).length === 0 ? null : this.#fits(clause, { schema: rest, of: goal.of }, path, depth, splits);
+      if (allowedValues.length === 0 || splits >= SPLITS_MAX || !this.#isWithinEnum(clause, parts)) return failWith('enum');
+      return Object.keys(rest).length === 0 ? null : this.#proveGoal(clause, { schema: rest, of: goal.of }, path, depth, splits);
     }
     switch (clause.kind) {
       case 'number':
-        return this.#number(clause, schema, failWith);
+        return this.#proveNumber(clause, schema, failWith);
       case 'string':
-        return this.#string(clause, schema, failWith);
+        return this.#proveString(clause, schema, failWith);
       case 'array':
-        return this.#array(clause, goal, path, depth);
+        return this.#proveArray(clause, goal, path, depth);
       case 'object':
-        return this.#object(clause, goal, path, depth);
+        return this.#proveObject(clause, goal, path, depth);
     }
   }
 
@@ -308,7 +321,7 @@ export class Inclusion {
     if (clause.kind === 'string') {
       const words = parts.map(({ schema }) => (schema as SchemaObject).const).filter((each) => typeof each === 'string');
       const pattern = exactStringsPattern(words);
-      return words.length > 0 && this.#string(clause, { pattern }, (rule) => ({ path: '', rule })) === null;
+      return words.length > 0 && this.#proveString(clause, { pattern }, (rule) => ({ path: '', rule })) === null;
     }
     return (
       pieces.length > 0 &&
@@ -316,7 +329,7 @@ export class Inclusion {
     );
   }
 
-  #number(clause: NumberClause, schema: SchemaObject, failWith: (rule: string) => NotShown): NotShown | null {
+  #proveNumber(clause: NumberClause, schema: SchemaObject, failWith: (rule: string) => NotShown): NotShown | null {
     const { minimum, exclusiveMinimum, maximum, exclusiveMaximum, multipleOf } = schema;
     if (typeof minimum === 'number' && clause.min < minimum) return failWith(`minimum ${minimum}`);
     if (typeof maximum === 'number' && clause.max > maximum) return failWith(`maximum ${maximum}`);
@@ -339,7 +352,7 @@ export class Inclusion {
     return divides || (multipleOf === 1 && clause.integer) ? null : failWith(`multipleOf ${multipleOf}`);
   }
 
-  #string(
+  #proveString(
     clause: Extract<Clause, { kind: 'string' }>,
     schema: SchemaObject,
     failWith: (rule: string) => NotShown,
@@ -348,8 +361,11 @@ export class Inclusion {
     // Patterns and length bounds become regular languages, whose inclusion can be decided.
     const own = clause.patterns.map(compilePattern);
     const languages = own.filter((each) => each !== null);
-    const within = lengthLanguage(clause.min, clause.max);
-    const inner = [...languages, ...(within === null || (clause.min === 0 && clause.max === Infinity) ? [] : [within])];
+    const lengthConstraint = lengthLanguage(clause.min, clause.max);
+    const inner = [
+      ...languages,
+      ...(lengthConstraint === null || (clause.min === 0 && clause.max === Infinity) ? [] : [lengthConstraint]),
+    ];
     const implied = (outer: Language | null): boolean => outer !== null && stringsIncluded(inner, outer).answer === 'yes';
     if (typeof minLength === 'number' && clause.min < minLength && !implied(lengthLanguage(Math.ceil(minLength), Infinity)))
       return failWith(`minLength ${minLength}`);
@@ -362,7 +378,7 @@ export class Inclusion {
     return null;
   }
 
-  #array(clause: Clause & ArrayClause, goal: Part, path: string, depth: number): NotShown | null {
+  #proveArray(clause: Clause & ArrayClause, goal: Part, path: string, depth: number): NotShown | null {
     const schema = goal.schema as SchemaObject;
     const { minItems, maxItems, uniqueItems, prefixItems = [], items = true } = schema;
     if (typeof minItems === 'number' && clause.min < minItems) return { path, rule: `minItems ${minItems}` };
@@ -383,7 +399,7 @@ export class Inclusion {
     return null;
   }
 
-  #object(clause: Clause & ObjectClause, goal: Part, path: string, depth: number): NotShown | null {
+  #proveObject(clause: Clause & ObjectClause, goal: Part, path: string, depth: number): NotShown | null {
     const schema = goal.schema as SchemaObject;
     const { required = [], minProperties, maxProperties } = schema;
     for (const name of required as string[]) if (!clause.required.has(name)) return { path, rule: `required ${name}` };
@@ -392,10 +408,14 @@ export class Inclusion {
     if (schema.propertyNames !== undefined) return this.#matchesVerbatim(clause, goal, path, 'propertyNames');
     const outer: ObjectClause = { kind: 'object', min: 0, max: Infinity, required: new Set(), layers: [goal] };
     const names = new Set([...declaredNames(clause), ...declaredNames(outer)]);
-    const below = (inner: readonly Part[], to: readonly Part[], name: string): NotShown | null =>
+    const proveProperty = (inner: readonly Part[], to: readonly Part[], name: string): NotShown | null =>
       to.length === 0 || this.#isEmptyPart(inner, 0) ? null : this.prove(inner, to, `${path}/${name}`, depth + 1);
     for (const name of names) {
-      const failure = below(propertyConstraints(clause, name, new Set()), propertyConstraints(outer, name, new Set()), name);
+      const failure = proveProperty(
+        propertyConstraints(clause, name, new Set()),
+        propertyConstraints(outer, name, new Set()),
+        name,
+      );
       if (failure !== null) return failure;
     }
     // The constraints on an undeclared property depend only on which name patterns it matches, so check every subset of the
@@ -405,7 +425,7 @@ export class Inclusion {
     for (let bits = 0; bits < 1 << patterns.length; bits++) {
       const matched = new Set(patterns.filter((_, i) => (bits & (1 << i)) !== 0));
       if (!this.#isPossibleName(matched, patterns)) continue;
-      const failure = below(
+      const failure = proveProperty(
         propertyConstraints(clause, null, matched),
         propertyConstraints(outer, null, matched),
         [...matched][0] ?? '*',
@@ -422,9 +442,9 @@ export class Inclusion {
   #isPossibleName(matched: ReadonlySet<string>, patterns: readonly string[]): boolean {
     const inner = [...matched].map(compilePattern);
     if (inner.length === 0 || inner.includes(null)) return true;
-    const only = patterns.filter((each) => !matched.has(each));
+    const unmatched = patterns.filter((each) => !matched.has(each));
     // The combination is impossible if every such name also matches a pattern outside `matched`.
-    for (const each of only) {
+    for (const each of unmatched) {
       const language = compilePattern(each);
       if (language !== null && stringsIncluded(inner as Language[], language).answer === 'yes') return false;
     }
@@ -433,7 +453,7 @@ export class Inclusion {
 
   /** For a keyword without a proof rule: succeeds only if one of the clause's parts is identical to the goal. */
   #matchesVerbatim(clause: Clause, goal: Part, path: string, keyword: string): NotShown | null {
-    return clause.origin.some((each) => this.#same(each, goal)) ? null : { path, rule: keyword };
+    return clause.origin.some((each) => this.#isSameSchema(each, goal)) ? null : { path, rule: keyword };
   }
 
   // ---- emptiness ----
@@ -451,8 +471,11 @@ export class Inclusion {
     }
     if (clause.kind === 'string' && clause.patterns.length > 0) {
       const languages = clause.patterns.map(compilePattern).filter((each) => each !== null);
-      const within = lengthLanguage(clause.min, clause.max);
-      const all = [...languages, ...(within === null || (clause.min === 0 && clause.max === Infinity) ? [] : [within])];
+      const lengthConstraint = lengthLanguage(clause.min, clause.max);
+      const all = [
+        ...languages,
+        ...(lengthConstraint === null || (clause.min === 0 && clause.max === Infinity) ? [] : [lengthConstraint]),
+      ];
       if (all.length > 1 && stringsIncluded(all, null).answer === 'yes') return true;
     }
     // The clause is also empty if one of its `not` constraints covers all the rest of it.
@@ -471,7 +494,7 @@ export class Inclusion {
    */
   #isCoveredBy(clause: Clause, rest: readonly Part[], excluded: Part): boolean {
     const plain = toClauses(rest, this.#effort).filter((each) => each.kind === clause.kind);
-    return plain.every((each) => this.#fits(each, excluded, '', 0, SPLITS_MAX) === null);
+    return plain.every((each) => this.#proveGoal(each, excluded, '', 0, SPLITS_MAX) === null);
   }
 
   #isEmptyPart(parts: readonly Part[], depth: number): boolean {
@@ -482,14 +505,14 @@ export class Inclusion {
 
   // ---- schema identity ----
 
-  #same(a: Part, b: Part): boolean {
+  #isSameSchema(a: Part, b: Part): boolean {
     if (a.schema === b.schema && a.of === b.of) return true;
     if (typeof a.schema === 'boolean' || typeof b.schema === 'boolean') return a.schema === b.schema;
     const text = canonicalSchemaText(a);
     return text !== null && text === canonicalSchemaText(b);
   }
 
-  #key(parts: readonly Part[]): string {
+  #cacheKey(parts: readonly Part[]): string {
     return parts
       .map(({ schema, of }) => (typeof schema === 'boolean' ? String(schema) : `${this.#id(schema)}@${this.#id(of)}`))
       .toSorted()

@@ -58,7 +58,7 @@ export function compilePattern(source: string): Language | null {
   const before = cache.get(source);
   if (before !== undefined) return before;
   if (cache.size >= CACHE_SIZE_MAX) cache.clear();
-  const language = build(() => new PatternParser(source).pattern());
+  const language = buildNfa(() => new PatternParser(source).pattern());
   cache.set(source, language);
   return language;
 }
@@ -71,7 +71,7 @@ export function exactStringsPattern(words: readonly string[]): string {
 /** The NFA of all strings of `min` to `max` code points, or null if it would be too large. */
 export function lengthLanguage(min: number, max: number): Language | null {
   if (min > STATES_MAX / 2 || (max !== Infinity && max > STATES_MAX / 2)) return null;
-  return build(() => ({ kind: 'repeat', part: { kind: 'set', ranges: ANY }, min, max }));
+  return buildNfa(() => ({ kind: 'repeat', part: { kind: 'set', ranges: ANY }, min, max }));
 }
 
 export type Inclusion =
@@ -89,7 +89,7 @@ export type Inclusion =
 export function stringsIncluded(inner: readonly Language[], outer: Language | null): Inclusion {
   const all = outer === null ? inner : [...inner, outer];
   const letters = representatives(all);
-  const start = all.map((language) => closure(language, [language.start]));
+  const start = all.map((language) => epsilonClosure(language, [language.start]));
   const queue: { readonly sets: readonly (readonly number[])[]; readonly text: string }[] = [{ sets: start, text: '' }];
   const seen = new Set([stateSetsKey(start)]);
   for (let at = 0; at < queue.length; at++) {
@@ -113,7 +113,7 @@ export function stringsIncluded(inner: readonly Language[], outer: Language | nu
 const stateSetsKey = (sets: readonly (readonly number[])[]): string => sets.map((set) => set.join(',')).join(';');
 
 /** The states reachable from `states` through epsilon transitions, sorted. */
-function closure(language: Language, states: readonly number[]): number[] {
+function epsilonClosure(language: Language, states: readonly number[]): number[] {
   const found = new Set(states);
   for (const state of found) for (const next of language.empty[state]!) found.add(next);
   return [...found].toSorted((a, b) => a - b);
@@ -126,7 +126,7 @@ function step(language: Language, states: readonly number[], letter: number): nu
       if (ranges.some(([from, until]) => letter >= from && letter <= until)) next.push(to);
     }
   }
-  return next.length === 0 ? next : closure(language, next);
+  return next.length === 0 ? next : epsilonClosure(language, next);
 }
 
 /**
@@ -161,10 +161,10 @@ const rank = (letter: number): number =>
   letter === 97 || letter === 65 || letter === 48 ? 0 : letter > 32 && letter < 127 ? 1 : 2;
 
 /** Builds the NFA of the syntax tree that `read` returns. Returns null if the pattern is unsupported or too large. */
-function build(read: () => Node): Language | null {
+function buildNfa(read: () => Node): Language | null {
   const edges: { ranges: readonly Range[]; to: number }[][] = [];
   const empty: number[][] = [];
-  const state = (): number => {
+  const newState = (): number => {
     if (edges.length >= STATES_MAX) throw new NotRegular();
     edges.push([]);
     empty.push([]);
@@ -174,16 +174,16 @@ function build(read: () => Node): Language | null {
   const addStates = (node: Node, from: number): number => {
     switch (node.kind) {
       case 'set': {
-        const to = state();
+        const to = newState();
         edges[from]!.push({ ranges: node.ranges, to });
         return to;
       }
       case 'sequence':
         return node.parts.reduce((at, part) => addStates(part, at), from);
       case 'choice': {
-        const to = state();
+        const to = newState();
         for (const part of node.parts) {
-          const begin = state();
+          const begin = newState();
           empty[from]!.push(begin);
           empty[addStates(part, begin)]!.push(to);
         }
@@ -193,12 +193,12 @@ function build(read: () => Node): Language | null {
         let at = from;
         for (let i = 0; i < node.min; i++) at = addStates(node.part, at);
         if (node.max === Infinity) {
-          const loop = state();
+          const loop = newState();
           empty[at]!.push(loop);
           empty[addStates(node.part, loop)]!.push(loop);
           return loop;
         }
-        const to = state();
+        const to = newState();
         for (let i = node.min; i < node.max; i++) {
           empty[at]!.push(to);
           at = addStates(node.part, at);
@@ -209,7 +209,7 @@ function build(read: () => Node): Language | null {
     }
   };
   try {
-    const start = state();
+    const start = newState();
     const end = addStates(read(), start);
     return { edges, empty, start, end };
   } catch (error) {
@@ -236,11 +236,11 @@ class PatternParser {
     const anything: Node = { kind: 'repeat', part: { kind: 'set', ranges: ANY }, min: 0, max: Infinity };
     const alternatives: Node[] = [];
     do {
-      const begins = this.#take('^');
+      const begins = this.#consume('^');
       const part = this.#sequence();
-      const ends = this.#take('$');
+      const ends = this.#consume('$');
       alternatives.push({ kind: 'sequence', parts: [...(begins ? [] : [anything]), part, ...(ends ? [] : [anything])] });
-    } while (this.#take('|'));
+    } while (this.#consume('|'));
     if (this.#at < this.#letters.length) throw new NotRegular();
     return { kind: 'choice', parts: alternatives };
   }
@@ -249,7 +249,7 @@ class PatternParser {
     this.#depth += 1;
     if (this.#depth > NESTING_MAX) throw new NotRegular();
     const parts = [this.#sequence()];
-    while (this.#take('|')) parts.push(this.#sequence());
+    while (this.#consume('|')) parts.push(this.#sequence());
     this.#depth -= 1;
     return { kind: 'choice', parts };
   }
@@ -265,18 +265,18 @@ class PatternParser {
 
   #quantified(part: Node): Node {
     let bounds: readonly [number, number] | null = null;
-    if (this.#take('*')) bounds = [0, Infinity];
-    else if (this.#take('+')) bounds = [1, Infinity];
-    else if (this.#take('?')) bounds = [0, 1];
-    else if (this.#take('{')) {
-      const text = this.#until('}');
+    if (this.#consume('*')) bounds = [0, Infinity];
+    else if (this.#consume('+')) bounds = [1, Infinity];
+    else if (this.#consume('?')) bounds = [0, 1];
+    else if (this.#consume('{')) {
+      const text = this.#readUntil('}');
       const match = /^(\d{1,6})(?:(,)(\d{1,6})?)?$/.exec(text);
       if (match === null) throw new NotRegular();
       const min = Number(match[1]);
       bounds = [min, match[2] === undefined ? min : match[3] === undefined ? Infinity : Number(match[3])];
     }
     if (bounds === null) return part;
-    this.#take('?'); // a lazy quantifier matches the same strings
+    this.#consume('?'); // a lazy quantifier matches the same strings
     const [min, max] = bounds;
     if (min > COUNT_MAX || (max !== Infinity && (max > COUNT_MAX || max < min))) throw new NotRegular();
     return { kind: 'repeat', part, min, max };
@@ -285,28 +285,28 @@ class PatternParser {
   #atom(): Node {
     const letter = this.#letters[this.#at++]!;
     if (letter === '(') {
-      if (this.#take('?') && !this.#take(':')) throw new NotRegular();
+      if (this.#consume('?') && !this.#consume(':')) throw new NotRegular();
       const inside = this.#choice();
-      if (!this.#take(')')) throw new NotRegular();
+      if (!this.#consume(')')) throw new NotRegular();
       return inside;
     }
-    if (letter === '[') return { kind: 'set', ranges: this.#class() };
+    if (letter === '[') return { kind: 'set', ranges: this.#characterClass() };
     if (letter === '.') return { kind: 'set', ranges: complement(LINE_ENDS) };
     if (letter === '\\') return { kind: 'set', ranges: this.#escape(false) };
     if ('^$*+?{}]'.includes(letter)) throw new NotRegular();
     return { kind: 'set', ranges: [[letter.codePointAt(0)!, letter.codePointAt(0)!]] };
   }
 
-  #class(): readonly Range[] {
-    const negated = this.#take('^');
+  #characterClass(): readonly Range[] {
+    const negated = this.#consume('^');
     const ranges: Range[] = [];
     for (;;) {
       if (this.#at >= this.#letters.length) throw new NotRegular();
-      if (this.#take(']')) break;
-      const first = this.#member();
+      if (this.#consume(']')) break;
+      const first = this.#classMember();
       if (this.#letters[this.#at] === '-' && this.#letters[this.#at + 1] !== ']') {
         this.#at += 1;
-        const last = this.#member();
+        const last = this.#classMember();
         const [from, until] = [first[0]?.[0], last[0]?.[1]];
         const single = first.length === 1 && last.length === 1 && first[0]![0] === first[0]![1] && last[0]![0] === last[0]![1];
         if (!single || from === undefined || until === undefined || from > until) throw new NotRegular();
@@ -316,7 +316,7 @@ class PatternParser {
     return negated ? complement(ranges) : ranges;
   }
 
-  #member(): readonly Range[] {
+  #classMember(): readonly Range[] {
     const letter = this.#letters[this.#at++];
     if (letter === undefined) throw new NotRegular();
     if (letter === '\\') return this.#escape(true);
@@ -338,9 +338,9 @@ class PatternParser {
     if (Object.hasOwn(classes, letter)) return classes[letter]!;
     if (Object.hasOwn(single, letter)) return one(single[letter]!);
     if (letter === 'x' || letter === 'u') {
-      const braces = letter === 'u' && this.#take('{');
+      const braces = letter === 'u' && this.#consume('{');
       const size = letter === 'x' ? 2 : 4;
-      const text = braces ? this.#until('}') : this.#letters.slice(this.#at, (this.#at += size)).join('');
+      const text = braces ? this.#readUntil('}') : this.#letters.slice(this.#at, (this.#at += size)).join('');
       if (!/^[0-9a-fA-F]+$/.test(text) || (!braces && text.length !== size)) throw new NotRegular();
       const code = Number.parseInt(text, 16);
       // The `u` flag joins escaped surrogate pairs, which is not modelled here.
@@ -352,13 +352,13 @@ class PatternParser {
     throw new NotRegular(); // \b, backreferences, Unicode properties and so on
   }
 
-  #take(letter: string): boolean {
+  #consume(letter: string): boolean {
     if (this.#letters[this.#at] !== letter) return false;
     this.#at += 1;
     return true;
   }
 
-  #until(letter: string): string {
+  #readUntil(letter: string): string {
     const end = this.#letters.indexOf(letter, this.#at);
     if (end === -1) throw new NotRegular();
     const text = this.#letters.slice(this.#at, end).join('');

@@ -111,8 +111,8 @@ export class Samples {
   /** Passes candidates to `add`: the constants that the hints mention, and then samples of each clause. */
   #collect(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number, add: (value: unknown) => void): void {
     this.#effort.spend();
-    const wanted = flattenSchemas(hints);
-    for (const schema of wanted) {
+    const hintSchemas = flattenSchemas(hints);
+    for (const schema of hintSchemas) {
       for (const value of Array.isArray(schema.enum) ? schema.enum : []) add(value);
       if (Object.hasOwn(schema, 'const')) add(schema.const);
     }
@@ -120,39 +120,45 @@ export class Samples {
     // Divide the limit among the clauses, so that one with many samples does not crowd out the others.
     const share = Math.max(12, Math.ceil(limit / Math.max(1, clauses.length)));
     for (const clause of clauses) {
-      for (const value of this.#clause(clause, hints, wanted, depth, share)) add(value);
+      for (const value of this.#sampleClause(clause, hints, hintSchemas, depth, share)) add(value);
       this.#effort.spend();
     }
   }
 
-  #clause(clause: Clause, hints: readonly Part[], wanted: readonly SchemaObject[], depth: number, limit: number): unknown[] {
+  #sampleClause(
+    clause: Clause,
+    hints: readonly Part[],
+    hintSchemas: readonly SchemaObject[],
+    depth: number,
+    limit: number,
+  ): unknown[] {
     switch (clause.kind) {
       case 'value':
         return [clause.value];
       case 'number':
-        return boundaryNumbers(clause, wanted);
+        return boundaryNumbers(clause, hintSchemas);
       case 'string':
-        return boundaryStrings(clause, wanted);
+        return boundaryStrings(clause, hintSchemas);
       case 'array':
         // Generates arrays whose lengths are at or next to the length bounds of the clause and the hints.
-        return this.#arrays(clause, hints, wanted, depth, limit);
+        return this.#sampleArrays(clause, hints, hintSchemas, depth, limit);
       case 'object':
-        return this.#objects(clause, hints, depth, limit);
+        return this.#sampleObjects(clause, hints, depth, limit);
     }
   }
 
-  #arrays(
+  #sampleArrays(
     clause: Clause & ArrayClause,
     hints: readonly Part[],
-    wanted: readonly SchemaObject[],
+    hintSchemas: readonly SchemaObject[],
     depth: number,
     limit: number,
   ): unknown[] {
     const lengths = new Set([clause.min, clause.min + 1, prefixLength(clause), prefixLength(clause) + 1]);
     if (clause.max !== Infinity) lengths.add(clause.max);
-    for (const schema of wanted) {
+    for (const schema of hintSchemas) {
       for (const bound of [schema.minItems, schema.maxItems, (schema.prefixItems as unknown[] | undefined)?.length]) {
-        if (typeof bound === 'number') for (const at of [bound - 1, bound, bound + 1]) lengths.add(at);
+        if (typeof bound === 'number') for (const itemSamples of [bound - 1, bound, bound + 1]) lengths.add(itemSamples);
       }
       if (schema.uniqueItems === true) lengths.add(2);
       for (const each of [schema.minContains, schema.maxContains]) if (typeof each === 'number') lengths.add(each + 1);
@@ -164,14 +170,14 @@ export class Samples {
       const place = Math.min(i, prefixLength(clause) + 8);
       let known = items.get(place);
       if (known === undefined) {
-        const below = hints.flatMap((hint) =>
+        const nestedHints = hints.flatMap((hint) =>
           childHints(hint, (schema) => [
             (schema.prefixItems as JsonSchema[] | undefined)?.[place],
             schema.items,
             schema.contains,
           ]),
         );
-        known = this.#generate(itemAt(clause, place), below, depth + 1, this.#size.place);
+        known = this.#generate(itemAt(clause, place), nestedHints, depth + 1, this.#size.place);
         items.set(place, known);
       }
       return known;
@@ -182,18 +188,18 @@ export class Samples {
     });
     // Cover every length once before varying the items.
     for (const length of possible.toSorted((a, b) => a - b)) {
-      const places = Array.from({ length }, (_, i) => i);
+      const indexes = Array.from({ length }, (_, i) => i);
       out.push(
-        places.map((i) => at(i)[0]),
-        places.map((i) => at(i)[i % at(i).length]),
+        indexes.map((i) => at(i)[0]),
+        indexes.map((i) => at(i)[i % at(i).length]),
       );
     }
     for (const length of possible.filter((each) => each > 0).toSorted((a, b) => a - b)) {
-      const places = Array.from({ length }, (_, i) => i);
-      for (const i of places.slice(0, 4)) {
+      const indexes = Array.from({ length }, (_, i) => i);
+      for (const i of indexes.slice(0, 4)) {
         for (const value of at(i)) {
           if (out.length > limit) return out;
-          out.push(places.map((j) => (i === j ? value : at(j)[clause.unique ? (j + 1) % at(j).length : 0])));
+          out.push(indexes.map((j) => (i === j ? value : at(j)[clause.unique ? (j + 1) % at(j).length : 0])));
         }
       }
     }
@@ -204,7 +210,7 @@ export class Samples {
    * Generates a minimal object and one with all declared properties, and then variants of both with one property removed, added
    * or changed.
    */
-  #objects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, limit: number): unknown[] {
+  #sampleObjects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, limit: number): unknown[] {
     const named = declaredNames(clause);
     // Collect the property names and name patterns that the hints mention. `childHints` serves only as a visitor here.
     const outerNames = new Set<string>();
@@ -238,7 +244,7 @@ export class Samples {
     const valuesFor = (name: string): unknown[] => {
       let known = values.get(name);
       if (known === undefined) {
-        const below = hints.flatMap((hint) =>
+        const nestedHints = hints.flatMap((hint) =>
           childHints(hint, (schema) => {
             const own = Object.hasOwn(schema.properties ?? {}, name)
               ? [(schema.properties as Record<string, JsonSchema>)[name]]
@@ -250,7 +256,7 @@ export class Samples {
             return own.length > 0 ? own : [schema.additionalProperties];
           }),
         );
-        known = this.#generate(propertyConstraints(clause, name, new Set()), below, depth + 1, this.#size.place);
+        known = this.#generate(propertyConstraints(clause, name, new Set()), nestedHints, depth + 1, this.#size.place);
         values.set(name, known);
       }
       return known;
@@ -261,7 +267,7 @@ export class Samples {
     let count = clause.required.size;
     for (const name of all) {
       if (count >= clause.min || Object.hasOwn(minimal, name) || valuesFor(name).length === 0) continue;
-      set(minimal, name, valuesFor(name)[0]);
+      defineField(minimal, name, valuesFor(name)[0]);
       count += 1;
     }
     const present = [...named].filter((name) => valuesFor(name).length > 0);
@@ -292,7 +298,7 @@ export class Samples {
       const many = { ...full };
       for (let i = 0; Object.keys(many).length < propertiesMax && i < propertiesMax; i++) {
         const name = all.find((each) => !Object.hasOwn(many, each) && valuesFor(each).length > 0) ?? `extra${i}`;
-        if (valuesFor(name).length > 0) set(many, name, valuesFor(name)[0]);
+        if (valuesFor(name).length > 0) defineField(many, name, valuesFor(name)[0]);
       }
       out.push(many);
     }
@@ -327,18 +333,19 @@ function childHints(hint: Part, pick: (schema: SchemaObject) => readonly unknown
   );
 }
 
-function boundaryNumbers(clause: NumberClause, wanted: readonly SchemaObject[]): number[] {
+function boundaryNumbers(clause: NumberClause, hintSchemas: readonly SchemaObject[]): number[] {
   const out = new Set<number>();
-  const around = (at: unknown): void => {
+  const addNeighbours = (at: unknown): void => {
     if (typeof at !== 'number' || !Number.isFinite(at)) return;
     for (const value of [at, at + 1, at - 1, at + 0.5, at - 0.5]) out.add(value);
   };
-  for (const schema of wanted) {
-    for (const keyword of ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'multipleOf']) around(schema[keyword]);
+  for (const schema of hintSchemas) {
+    for (const keyword of ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'multipleOf'])
+      addNeighbours(schema[keyword]);
   }
-  around(clause.min);
-  around(clause.max);
-  around(0);
+  addNeighbours(clause.min);
+  addNeighbours(clause.max);
+  addNeighbours(0);
   for (const value of [2, 3, 7, 100, -100, 0.1, 1e9, -1e9, 1e21, -1e21, Number.MAX_SAFE_INTEGER]) out.add(value);
   const steps = clause.multiples.filter((each) => each > 0);
   const borders = [...out];
@@ -355,7 +362,7 @@ function boundaryNumbers(clause: NumberClause, wanted: readonly SchemaObject[]):
  * Generates strings for a clause: examples of its formats, strings that match or violate the patterns of the hints, and strings
  * just outside their length bounds.
  */
-function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly SchemaObject[]): string[] {
+function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, hintSchemas: readonly SchemaObject[]): string[] {
   const lengths = new Set<number>();
   const out: string[] = [];
   const formats = clause.origin.flatMap(({ schema }) =>
@@ -363,11 +370,11 @@ function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, wanted: re
   );
   for (const format of formats) if (FORMATS[format] !== undefined) out.push(FORMATS[format]);
   const own = clause.patterns.map(compilePattern).filter((each) => each !== null);
-  const within = lengthLanguage(clause.min, clause.max);
-  const inner = within === null ? own : [...own, within];
+  const lengthConstraint = lengthLanguage(clause.min, clause.max);
+  const inner = lengthConstraint === null ? own : [...own, lengthConstraint];
   const shortest = own.length === 0 ? null : stringsIncluded(inner, null);
   if (shortest?.answer === 'no') out.push(shortest.example);
-  for (const schema of wanted) {
+  for (const schema of hintSchemas) {
     if (typeof schema.minLength === 'number') lengths.add(schema.minLength - 1);
     if (typeof schema.maxLength === 'number') lengths.add(schema.maxLength + 1);
     const words = [schema.enum, schema.const].flat().filter((each) => typeof each === 'string');
@@ -398,18 +405,18 @@ function buildObject(names: readonly string[], value: (name: string) => unknown)
   for (const name of names) {
     const each = value(name);
     if (each === undefined) return null;
-    set(out, name, each);
+    defineField(out, name, each);
   }
   return out;
 }
 
 /** A property may be called `__proto__`: assignment would lose it. */
-function set(object: Record<string, unknown>, name: string, value: unknown): void {
+function defineField(object: Record<string, unknown>, name: string, value: unknown): void {
   Object.defineProperty(object, name, { value, enumerable: true, configurable: true, writable: true });
 }
 
 function withField(base: Readonly<Record<string, unknown>>, name: string, value: unknown): Record<string, unknown> {
   const out = { ...base };
-  set(out, name, value);
+  defineField(out, name, value);
   return out;
 }

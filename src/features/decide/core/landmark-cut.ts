@@ -22,8 +22,8 @@ export class LandmarkCut {
   readonly #goal: number;
   readonly #actions: readonly RelaxedAction[];
   /** By fact: the actions that require it, and those that add it. */
-  readonly #users: number[][];
-  readonly #adders: number[][];
+  readonly #actionsRequiring: number[][];
+  readonly #actionsAdding: number[][];
   /** By action: the cost that no landmark has used yet, and the most expensive precondition. */
   #costs: number[] = [];
   readonly #supporters: Int32Array;
@@ -36,12 +36,12 @@ export class LandmarkCut {
       adds,
       cost,
     }));
-    this.#users = Array.from({ length: facts + 2 }, () => []);
-    this.#adders = Array.from({ length: facts + 2 }, () => []);
+    this.#actionsRequiring = Array.from({ length: facts + 2 }, () => []);
+    this.#actionsAdding = Array.from({ length: facts + 2 }, () => []);
     this.#supporters = new Int32Array(this.#actions.length);
     for (const [index, { requires, adds }] of this.#actions.entries()) {
-      for (const fact of requires) this.#users[fact]!.push(index);
-      for (const fact of adds) this.#adders[fact]!.push(index);
+      for (const fact of requires) this.#actionsRequiring[fact]!.push(index);
+      for (const fact of adds) this.#actionsAdding[fact]!.push(index);
     }
   }
 
@@ -52,7 +52,7 @@ export class LandmarkCut {
     for (let total = 0; ;) {
       const remaining = this.#maxCost(start);
       if (remaining === 0 || remaining === Infinity) return total + remaining;
-      const cut = this.#cut(start, this.#goalZone());
+      const cut = this.#findCut(start, this.#goalZone());
       const least = cut.reduce((low, action) => Math.min(low, costs[action]!), Infinity);
       for (const action of cut) costs[action]! -= least;
       total += least;
@@ -64,7 +64,7 @@ export class LandmarkCut {
    * sets each action's *supporter*, its most expensive precondition.
    */
   #maxCost(start: readonly number[]): number {
-    const reached = new Float64Array(this.#users.length).fill(Infinity);
+    const reached = new Float64Array(this.#actionsRequiring.length).fill(Infinity);
     const missing = this.#actions.map(({ requires }) => requires.length);
     const queue = new Heap<readonly [number, number]>((a, b) => (a[0] - b[0] || a[1] - b[1]) < 0);
     this.#supporters.fill(UNREACHED);
@@ -72,7 +72,7 @@ export class LandmarkCut {
     for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
       const [cost, fact] = next;
       if (cost > reached[fact]!) continue;
-      for (const action of this.#users[fact]!) {
+      for (const action of this.#actionsRequiring[fact]!) {
         if (--missing[action]! > 0) continue;
         this.#supporters[action] = fact;
         const after = cost + this.#costs[action]!;
@@ -87,21 +87,21 @@ export class LandmarkCut {
   #goalZone(): ReadonlySet<number> {
     const zone = new Set([this.#goal]);
     for (const fact of zone)
-      for (const action of this.#adders[fact]!)
+      for (const action of this.#actionsAdding[fact]!)
         if (this.#costs[action] === 0 && this.#supporters[action] !== UNREACHED) zone.add(this.#supporters[action]!);
     return zone;
   }
 
   /** Finds the next landmark (the *cut*): the actions that lead from the facts reachable outside the goal zone into the zone. */
-  #cut(start: readonly number[], zone: ReadonlySet<number>): number[] {
+  #findCut(start: readonly number[], zone: ReadonlySet<number>): number[] {
     const cut: number[] = [];
-    const before = new Set(start);
-    for (const fact of before)
-      for (const action of this.#users[fact]!) {
+    const beforeZone = new Set(start);
+    for (const fact of beforeZone)
+      for (const action of this.#actionsRequiring[fact]!) {
         if (this.#supporters[action] !== fact) continue;
         const { adds } = this.#actions[action]!;
         if (adds.some((added) => zone.has(added))) cut.push(action);
-        else for (const added of adds) before.add(added);
+        else for (const added of adds) beforeZone.add(added);
       }
     return cut;
   }

@@ -74,13 +74,13 @@ export function kellySizer(options: SizerOptions): Sizer {
   });
   const { min, max, fraction = 0.5, minSamples = 20, halfLife } = options;
   if (min > max) throw new InvalidOptionError(`kellySizer: "min" (${min}) is above "max" (${max})`);
-  const keep = halfLife === undefined ? 1 : naturalExp(-Math.LN2 / halfLife);
+  const decay = halfLife === undefined ? 1 : naturalExp(-Math.LN2 / halfLife);
   return Object.freeze<Sizer>({
     initial: NO_MOMENTS,
     learn(state, returnPerUnit) {
       checkArgument('kellySizer.learn', 'state', state, someMoments);
       checkArgument('kellySizer.learn', 'returnPerUnit', returnPerUnit, aValue);
-      return withObservation(state, returnPerUnit, keep);
+      return withObservation(state, returnPerUnit, decay);
     },
     size(state, limits = {}) {
       checkArgument('kellySizer.size', 'state', state, someMoments);
@@ -88,7 +88,7 @@ export function kellySizer(options: SizerOptions): Sizer {
       const [low, high] = [Math.max(min, limits.min ?? min), Math.min(max, limits.max ?? max)];
       if (!(low <= high))
         throw new InvalidOptionError(`kellySizer.size: no size is at least ${low} and at most ${high}; correct "min" or "max"`);
-      const wanted = state.count < minSamples ? 0 : finite((limits.capital ?? 1) * fraction * kellyFraction(state));
+      const wanted = state.count < minSamples ? 0 : toFinite((limits.capital ?? 1) * fraction * kellyFraction(state));
       const size = Math.min(high, Math.max(low, wanted));
       return { size, wanted, bounded: size !== wanted };
     },
@@ -100,6 +100,6 @@ function kellyFraction({ mean, squares, weight }: Moments): number {
 }
 
 /** Makes a size finite. If the learned returns have zero variance, the Kelly fraction is infinite, or NaN if their mean is 0. */
-function finite(size: number): number {
+function toFinite(size: number): number {
   return Number.isNaN(size) ? 0 : Math.min(Number.MAX_VALUE, Math.max(-Number.MAX_VALUE, size)) + 0;
 }

@@ -107,8 +107,8 @@ export function windowRules<E, N extends string = string>(
         const now = Math.max(before.now, atMs);
         const recent = before.events.filter(([at]) => now - at! < (rule.withinMs ?? Infinity));
         const { events, value, holds } = isSequence(rule)
-          ? advance(rule, recent, event, atMs, now)
-          : slide(name, rule, recent, event, atMs, now);
+          ? advanceSequence(rule, recent, event, atMs, now)
+          : updateAggregate(name, rule, recent, event, atMs, now);
         const fires = holds && (before.firedAt === null || now - before.firedAt >= (rule.cooldownMs ?? 0));
         return { name, value, fires, window: { kind, events, now, firedAt: fires ? now : before.firedAt } };
       });
@@ -126,12 +126,12 @@ function isSequence<E>(rule: AggregateRule<E> | SequenceRule<E>): rule is Sequen
 }
 
 /** Adds an event to the window of an aggregate rule, and evaluates the rule. */
-function slide<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E, atMs: number, now: number): Outcome {
+function updateAggregate<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E, atMs: number, now: number): Outcome {
   const { aggregate, withinMs = Infinity, last = Infinity, minEvents = 0, above = Infinity, below = -Infinity } = rule;
   let events = recent;
   if (now - atMs < withinMs && (rule.where === undefined || rule.where(event))) {
     const value = aggregate === 'count' ? 1 : rule.value!(event);
-    checkArgument('windowRules.observe', `${name}.value(event)`, value, aggregate === 'drawdown' ? aLevel : aValue);
+    checkArgument('windowRules.observe', `${name}.value(event)`, value, aggregate === 'drawdown' ? aPositiveValue : aValue);
     events = recent.toSpliced(recent.findLastIndex(([at]) => at! <= atMs) + 1, 0, [atMs, value]);
   }
   events = events.slice(-last);
@@ -148,7 +148,7 @@ function slide<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E
  * Advances a sequence rule by one event. For such a rule, the stored pairs are partial matches: a start time and the number of
  * steps matched. If two matches have equally many steps, only the one that started later is kept, since it expires last.
  */
-function advance<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): Outcome {
+function advanceSequence<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): Outcome {
   const starts = new Map(partial.map(([start, steps]) => [steps!, start!]));
   if (now - atMs < rule.withinMs)
     for (const [start, steps] of [[atMs, 0], ...partial] as [number, number][])
@@ -162,18 +162,18 @@ function advance<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: numb
 }
 
 /** Validation rules follow. A drawdown divides by the highest value, so its values must be positive. */
-const aLevel = is.number(1e-50, 1e50);
-const aSpan = is.rule('a positive number of milliseconds', (value) => Number.isFinite(value) && (value as number) > 0);
+const aPositiveValue = is.number(1e-50, 1e50);
+const aDuration = is.rule('a positive number of milliseconds', (value) => Number.isFinite(value) && (value as number) > 0);
 const aSequenceRule = is.shape<SequenceRule<unknown>>({
   sequence: is.listOf(is.function, 1, 1_000),
-  withinMs: is.required(aSpan),
+  withinMs: is.required(aDuration),
   cooldownMs: is.number(0),
 });
 const anAggregateRule = is.shape<AggregateRule<unknown>>({
   aggregate: is.required(is.oneOf(...Object.keys(AGGREGATES))),
   value: is.function,
   where: is.function,
-  withinMs: aSpan,
+  withinMs: aDuration,
   last: is.integer(1, WINDOW_EVENTS_MAX),
   minEvents: is.integer(0, WINDOW_EVENTS_MAX),
   above: aFinite,

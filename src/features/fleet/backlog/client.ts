@@ -49,7 +49,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
   const noRetryConnection = new FleetConnection(summary, exchange, 0);
   // Adds a message to the backlog, which is in the database for a cluster and in a local file for an embedded fleet. `readRecord`
   // finds the cluster's address if one of its nodes has run in this state directory.
-  const add = async (message: QueuedMessage): Promise<boolean> => {
+  const addToBacklog = async (message: QueuedMessage): Promise<boolean> => {
     if (nodes !== null) return nodes.queue(message);
     const record = readRecord(home, fleet);
     if (record === null) return (await import('./file.ts')).fileBacklog(home, fleet).add(message);
@@ -61,7 +61,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
     }
   };
   const connection = new FleetConnection(summary, exchange, reconnectMs);
-  let adding: Promise<unknown> = Promise.resolve();
+  let lastAdd: Promise<unknown> = Promise.resolve();
   return {
     connection,
     async send(original, { field, mayQueue }) {
@@ -79,8 +79,8 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
         if (!(error instanceof ClosedError)) throw error;
       }
       // Add messages one at a time, to keep their order.
-      const added = adding.then(() => add(message));
-      adding = added.catch(() => {});
+      const added = lastAdd.then(() => addToBacklog(message));
+      lastAdd = added.catch(() => {});
       const id = message.id as Receipt['id'];
       return (await added) ? { id, queued: true } : { id, conflict: true };
     },

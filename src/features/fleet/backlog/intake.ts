@@ -31,10 +31,10 @@ export interface IntakeOptions {
 export class Intake {
   readonly backlog: Backlog;
   readonly #options: IntakeOptions;
-  #pass: Promise<void> = Promise.resolve();
+  #currentPass: Promise<void> = Promise.resolve();
   #nextPass: Promise<void> | null = null;
   #progress = Promise.withResolvers<void>();
-  #reported: string | null = null;
+  #lastWarning: string | null = null;
   /**
    * The row positions of the messages in the current batch that the fleet has accepted. Their rows are removed only after the
    * whole batch has been submitted.
@@ -50,7 +50,7 @@ export class Intake {
   async start(): Promise<void> {
     const { backlog, stopping, isResponsible } = this.#options;
     const poll = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
-    const first = backlog.requeueRefused().then(poll, (error: unknown) => this.#report(error));
+    const first = backlog.requeueRefused().then(poll, (error: unknown) => this.#warnOnce(error));
     void (async () => {
       for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await poll();
     })();
@@ -64,9 +64,9 @@ export class Intake {
   takeAll(): Promise<void> {
     const begin = (): Promise<void> => {
       this.#nextPass = null;
-      return (this.#pass = this.#takeBatches());
+      return (this.#currentPass = this.#takeBatches());
     };
-    return (this.#nextPass ??= this.#pass.then(begin, begin));
+    return (this.#nextPass ??= this.#currentPass.then(begin, begin));
   }
 
   /** Waits while the message is pending. Resolves with its row if it was set aside, and otherwise with null. */
@@ -82,16 +82,16 @@ export class Intake {
 
   #takeOrReport(): Promise<void> {
     return this.takeAll().then(
-      () => void (this.#reported = null),
-      (error: unknown) => this.#report(error),
+      () => void (this.#lastWarning = null),
+      (error: unknown) => this.#warnOnce(error),
     );
   }
 
-  #report(error: unknown): void {
+  #warnOnce(error: unknown): void {
     const { warn, stopping } = this.#options;
     const detail = `queued messages cannot be taken at present, and are kept: ${errorMessage(error)}`;
-    if (detail !== this.#reported && !stopping.aborted) warn(detail);
-    this.#reported = detail;
+    if (detail !== this.#lastWarning && !stopping.aborted) warn(detail);
+    this.#lastWarning = detail;
   }
 
   /** Submits batches until no message is pending. A temporary error ends the pass, and the remaining rows stay pending. */
@@ -102,35 +102,35 @@ export class Intake {
       for (const one of read) if (one.status === 'rejected' && isTemporary(one.reason)) throw one.reason;
       // All messages are submitted in one turn of the event loop, which preserves their order.
       const sent = await Promise.allSettled(
-        read.map((one, i) => (one.status === 'fulfilled' ? this.#take(rows[i]!, one.value) : Promise.reject(one.reason))),
+        read.map((one, i) => (one.status === 'fulfilled' ? this.#submit(rows[i]!, one.value) : Promise.reject(one.reason))),
       );
       await backlog.remove(rows.filter(({ position }) => this.#taken.has(position))).finally(() => this.#taken.clear());
       for (const [i, outcome] of sent.entries()) {
         const one = read[i]!;
-        await this.#settle(
+        await this.#setAsideIfRejected(
           rows[i]!,
           one.status === 'fulfilled' ? JSON.stringify(one.value.id) : `#${rows[i]!.position}`,
           outcome,
         );
       }
-      this.#wake();
+      this.#notifyProgress();
     }
   }
 
-  async #take({ position }: BacklogRow, message: QueuedMessage): Promise<Receipt> {
+  async #submit({ position }: BacklogRow, message: QueuedMessage): Promise<Receipt> {
     const receipt = await this.#options.send(message);
     if (receipt.conflict !== true) this.#taken.add(position);
-    this.#wake();
+    this.#notifyProgress();
     return receipt;
   }
 
-  #wake(): void {
+  #notifyProgress(): void {
     this.#progress.resolve();
     this.#progress = Promise.withResolvers();
   }
 
   /** Sets a message aside if its submission was refused or conflicted. Rethrows a temporary error. */
-  async #settle(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {
+  async #setAsideIfRejected(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {
     if (outcome.status === 'fulfilled' && outcome.value.conflict !== true) return;
     if (outcome.status === 'rejected' && isTemporary(outcome.reason)) throw outcome.reason;
     const detail =

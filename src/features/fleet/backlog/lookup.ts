@@ -26,61 +26,61 @@ export type BacklogAwareMethods = Pick<Flow, 'result' | 'settled' | 'signal' | '
 
 /**
  * Returns the wrapped methods, and a `MessageAccess` that includes the backlog. A `MessageAccess` is the read interface behind
- * `describe` and `stream`, and `taken` is the one for messages that the fleet has already accepted.
+ * `describe` and `stream`, and `acceptedAccess` is the one for messages that the fleet has already accepted.
  */
 export function includingBacklog(
   flow: MessageLookupMethods,
-  taken: MessageAccess,
+  acceptedAccess: MessageAccess,
   intake: Intake,
   definition: FleetDefinition,
 ): { readonly methods: BacklogAwareMethods; readonly access: MessageAccess } {
   const { backlog } = intake;
   const access: MessageAccess = {
-    ...taken,
+    ...acceptedAccess,
     async parts(id) {
-      const parts = await taken.parts(id);
+      const parts = await acceptedAccess.parts(id);
       if (parts.length > 0 || !backlog.exists) return parts;
       const row = await backlog.find(id);
       // The fleet may have accepted the message between the two lookups.
-      return row === null ? taken.parts(id) : backlogMessageParts(row, definition);
+      return row === null ? acceptedAccess.parts(id) : backlogMessageParts(row, definition);
     },
     // A queued message has no stream yet. Return an empty page once it has left the queue, or null if the reader stops first.
     read: (cursor, stop) =>
       cursor.partition === BACKLOG_PARTITION
         ? Promise.race([intake.waitUntilTaken(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
-        : taken.read(cursor, stop),
+        : acceptedAccess.read(cursor, stop),
   };
 
   // A signal or cancellation first waits until its message has left the backlog. Otherwise the fleet would answer "not found",
   // and store that answer under the signal's idempotency key. The waits for one id are chained, so that signals keep their order.
   const lookups = new Map<string, Promise<BacklogRow | null>>();
-  const onceTaken = (id: string, use: (rejectedRow: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
+  const afterIntake = (id: string, use: (rejectedRow: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
     if (typeof id !== 'string' || !backlog.exists) return use(null);
     const lookUp = (): Promise<BacklogRow | null> => intake.waitUntilTaken(id);
     const lookup = lookups.get(id)?.then(lookUp, lookUp) ?? lookUp();
     lookups.set(id, lookup);
     return lookup.finally(() => lookups.get(id) === lookup && lookups.delete(id)).then(use);
   };
-  const laterResult = async (id: string, signal?: AbortSignal): Promise<unknown> => {
+  const resultAfterIntake = async (id: string, signal?: AbortSignal): Promise<unknown> => {
     const rejectedRow = await intake.waitUntilTaken(id, signal);
     if (rejectedRow !== null) throw await setAsideError(rejectedRow);
     return flow.result(id, signal === undefined ? {} : { signal });
   };
   // Only `describe` and `stream` are used from these methods, so the key that signs approvals is never needed.
-  const found = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
+  const readMethods = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
   const methods: Record<keyof BacklogAwareMethods, unknown> = {
-    describe: (id: string) => found.describe(id),
-    stream: ((id, options) => found.stream(id, options)) satisfies Flow['stream'],
+    describe: (id: string) => readMethods.describe(id),
+    stream: ((id, options) => readMethods.stream(id, options)) satisfies Flow['stream'],
     settled: () => (backlog.exists ? intake.takeAll().then(() => flow.settled()) : flow.settled()),
     result: (id: string, options?: ResultOptions) =>
       flow.result(id, options).catch((error: unknown) => {
         if (encodeError(error).code !== 'not-found' || !backlog.exists) throw error;
-        return resultWithin({ result: laterResult }, id, options);
+        return resultWithin({ result: resultAfterIntake }, id, options);
       }),
     signal: (id: string, signal: never, data: unknown, key?: string, by?: OnBehalf) =>
-      onceTaken(id, () => flow.signal(id, signal, data, key, by)),
+      afterIntake(id, () => flow.signal(id, signal, data, key, by)),
     cancel: (id: string, by?: OnBehalf) =>
-      onceTaken(id, async (rejectedRow) => {
+      afterIntake(id, async (rejectedRow) => {
         if (rejectedRow !== null) await backlog.remove([rejectedRow]);
         return (await flow.cancel(id, by)) || rejectedRow !== null;
       }),
@@ -94,7 +94,7 @@ export function includingBacklog(
  */
 async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
   const { id, type, attributes } = await row.message();
-  const has = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
+  const includesType = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
     contracts.some((one) => one.type === type || one.name === type);
   const common = {
     id,
@@ -108,7 +108,7 @@ async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition)
       : ({ state: 'failed', isComplete: true, error: { kind: 'failed', message: await row.error() } } as const)),
   };
   const parts = agents
-    .filter(({ plan }) => has(plan.takes))
-    .map(({ plan }) => ({ ...common, agent: plan.name, isOffered: has(plan.offers) }));
+    .filter(({ plan }) => includesType(plan.takes))
+    .map(({ plan }) => ({ ...common, agent: plan.name, isOffered: includesType(plan.offers) }));
   return parts.length > 0 ? parts : [{ ...common, agent: '', isOffered: true }];
 }

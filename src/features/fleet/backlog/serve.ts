@@ -27,11 +27,11 @@ export interface ServedBacklog {
 
 export function serveBacklog(
   definition: FleetDefinition,
-  { flow, access: taken, submit, ...options }: ServeOptions,
+  { flow, access: acceptedAccess, submit, ...options }: ServeOptions,
 ): ServedBacklog {
   const send = createChosenIdSender(definition, submit);
   const intake = new Intake({ ...options, send });
-  const { methods, access } = includingBacklog(flow, taken, intake, definition);
+  const { methods, access } = includingBacklog(flow, acceptedAccess, intake, definition);
   const sendAfterBacklog: SendWithChosenId = (message) => intake.takeAll().then(() => send(message));
   return { methods, served: { ...methods, access, sendAfterBacklog }, start: () => intake.start() };
 }

@@ -79,25 +79,25 @@ export class Backlog {
       body,
     );
     if (added.length > 0) return true;
-    const first = await (await this.find(message.id))?.message();
-    if (first !== undefined) return hasSameContent(first, message);
-    const [counted] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
+    const existing = await (await this.find(message.id))?.message();
+    if (existing !== undefined) return hasSameContent(existing, message);
+    const [countRow] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
     // Nothing was inserted, yet there is no duplicate and the table is not full. So the fleet has just removed the row that
     // blocked the insert: try again.
-    if (Number(counted!.total) < MESSAGES_MAX) return this.add(message);
+    if (Number(countRow!.total) < MESSAGES_MAX) return this.add(message);
     throw new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${this.#fleet}: start it with skein up`);
   }
 
   async find(id: string): Promise<BacklogRow | null> {
     if (!this.exists) return null;
-    const [row] = await this.#rows(`SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`, sha256Hex(id));
+    const [row] = await this.#queryRows(`SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`, sha256Hex(id));
     return row ?? null;
   }
 
   /** Returns the next batch: the oldest pending messages, up to `BATCH_MAX` and `BATCH_BYTES`. */
   async next(): Promise<BacklogRow[]> {
     if (!this.exists) return [];
-    return this.#rows(
+    return this.#queryRows(
       `SELECT * FROM ${this.#table} WHERE position IN (
          SELECT position FROM (
            SELECT position, sum(bytes) OVER (ORDER BY position) - bytes AS earlier FROM (
@@ -115,9 +115,9 @@ export class Backlog {
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
     /* oxlint-disable no-await-in-loop -- page by page */
     for (
-      let rows = this.exists ? await this.#rows(page, 0) : [];
+      let rows = this.exists ? await this.#queryRows(page, 0) : [];
       rows.length > 0;
-      rows = await this.#rows(page, rows.at(-1)!.position)
+      rows = await this.#queryRows(page, rows.at(-1)!.position)
     )
       for (const row of rows) if (matches(await row.message())) found.push(row);
     /* oxlint-enable no-await-in-loop */
@@ -150,7 +150,7 @@ export class Backlog {
     if (this.exists) await this.#query(`UPDATE ${this.#table} SET state = 'pending' WHERE fleet = $1 AND state = 'refused'`);
   }
 
-  async #rows(text: string, ...values: readonly (string | number)[]): Promise<BacklogRow[]> {
+  async #queryRows(text: string, ...values: readonly (string | number)[]): Promise<BacklogRow[]> {
     const open = async <T>(stored: string): Promise<T> => JSON.parse(await this.#database.open(stored)) as T;
     return (await this.#query<StoredRow>(text, ...values)).map(({ position, state, body, error }) => ({
       position: Number(position),

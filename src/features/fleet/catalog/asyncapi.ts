@@ -13,8 +13,8 @@ export function describeFleetApi({ name, agents, inputs, offers, outputs }: Flee
   for (const { plan } of agents) for (const contract of [...plan.takes, ...plan.says]) registry.add(contract);
   const actions = agents.flatMap(({ plan }) => plan.actions ?? []);
   for (const contract of actions) registry.add(contract);
-  const general = buildAsyncApi(registry, { title: name, version: '1' });
-  const [messages, schemas] = [{ ...general.components.messages }, { ...general.components.schemas }];
+  const busDocument = buildAsyncApi(registry, { title: name, version: '1' });
+  const [messages, schemas] = [{ ...busDocument.components.messages }, { ...busDocument.components.schemas }];
   const channels: Record<string, JsonObject> = {};
   const operations: Record<string, JsonObject> = {};
   const addChannel = (type: string, address: string | null): void =>
@@ -46,7 +46,7 @@ export function describeFleetApi({ name, agents, inputs, offers, outputs }: Flee
   const description = `The contracts of the fleet ${name}. A channel without an operation connects its agents.`;
   const version = sha256Hex(JSON.stringify([operations, messages, ownSchemas])).slice(0, 12);
   return {
-    ...general,
+    ...busDocument,
     info: { title: name, version, description },
     channels,
     operations,

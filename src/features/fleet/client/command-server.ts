@@ -43,7 +43,7 @@ export class CommandServer {
   readonly #directory: string;
   readonly #flow: Promise<ServedFlow>;
   readonly #messages: Promise<AccessServer>;
-  readonly #log: OutputLog;
+  readonly #outputLog: OutputLog;
   readonly #mesh: MeshService;
   readonly #flags: FlagStore;
   /** Long operations, such as erasing a user, which continue between the repeats of their request. */
@@ -68,25 +68,25 @@ export class CommandServer {
     this.#directory = directory;
     this.#flow = flow;
     this.#messages = flow.then(({ access }) => new AccessServer(access));
-    this.#log = log;
+    this.#outputLog = log;
   }
 
   async answer(request: ControlRequest): Promise<ControlAnswer> {
-    const late = Promise.withResolvers<FleetAnswer>();
+    const timedOut = Promise.withResolvers<FleetAnswer>();
     const ended = new AbortController();
-    const timer = setTimeout(() => late.resolve({ pending: true }), ANSWER_MS);
+    const timer = setTimeout(() => timedOut.resolve({ pending: true }), ANSWER_MS);
     const work = async (): Promise<FleetAnswer> => {
       const fleetRequest = (await socketRequest(this.#directory, request)) as FleetRequest;
       return { value: (await this.#perform(fleetRequest, ended.signal)) ?? null };
     };
-    const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), late.promise]);
+    const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), timedOut.promise]);
     clearTimeout(timer);
     ended.abort(REQUEST_ENDED);
     return { ok: true, ...answer };
   }
 
   async #perform(request: FleetRequest, signal: AbortSignal): Promise<unknown> {
-    const [flow, log] = [await this.#flow, this.#log];
+    const [flow, log] = [await this.#flow, this.#outputLog];
     switch (request.op) {
       case 'describe':
         return this.#summary();
@@ -166,13 +166,13 @@ export class CommandServer {
     // twice.
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
     const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
-    const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
-    return flow.send(contract, data, how);
+    const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
+    return flow.send(contract, data, sendOptions);
   }
 }
 
 function limitPageSize(page: readonly FlowOutput[]): readonly FlowOutput[] {
   let chars = 0;
-  const over = page.findIndex((output) => (chars += JSON.stringify(output).length) > PAGE_CHARS);
-  return over === -1 ? page : page.slice(0, Math.max(1, over));
+  const overflowIndex = page.findIndex((output) => (chars += JSON.stringify(output).length) > PAGE_CHARS);
+  return overflowIndex === -1 ? page : page.slice(0, Math.max(1, overflowIndex));
 }

@@ -31,12 +31,13 @@ export async function connectInHome(
 ): Promise<FleetConnection> {
   const fleet = await findFleet(home, name, waitMs);
   const store = fleet.node === undefined ? embeddedStore(home, fleet.name) : recordPath(home, fleet.name);
-  return new FleetConnection(fleet, (request) => exchange(store, request), reconnectMs);
+  return new FleetConnection(fleet, (request) => askFleetSocket(store, request), reconnectMs);
 }
 
 /** Creates an `Exchange` for a fleet that may not be running yet. It locates the socket anew for each request. */
 export function exchangeInHome(home: string, name: string): Exchange {
-  return (request) => exchange(readRecord(home, name) === null ? embeddedStore(home, name) : recordPath(home, name), request);
+  return (request) =>
+    askFleetSocket(readRecord(home, name) === null ? embeddedStore(home, name) : recordPath(home, name), request);
 }
 
 /** Waits up to `waitMs` for a running fleet. Without a name, exactly one must be running. */
@@ -45,7 +46,7 @@ export async function findFleet(home: string, name: string | undefined, waitMs: 
   for (const until = Date.now() + waitMs; ; await sleep(RETRY_MS)) {
     const all = existsSync(hosts) ? readdirSync(hosts).map((id) => join(hosts, id, 'store.db')) : [];
     const stores = name === undefined ? [...all, ...recordPaths(home)] : [embeddedStore(home, name), recordPath(home, name)];
-    const answers = await Promise.all(stores.map((store) => exchange(store, { op: 'describe' })));
+    const answers = await Promise.all(stores.map((store) => askFleetSocket(store, { op: 'describe' })));
     const running = answers.flatMap((one) => (typeof one !== 'string' && 'value' in one ? [one.value as FleetSummary] : []));
     if (running.length === 1) return running[0]!;
     if (running.length > 1) {
@@ -83,12 +84,12 @@ export class FleetConnection {
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
     // Choose the concurrency limit by how long the request may block. A mesh request names its operation in `do`, and a stream
     // read has `poll`.
-    const waits =
+    const isLongPoll =
       'wait' in request
         ? request.wait
         : ['result', 'read', 'act', 'forget-user', 'export-user'].includes('do' in request ? request.do : request.op);
-    const slots = 'poll' in request ? this.#slots.streams : waits ? this.#slots.waiting : this.#slots.quick;
-    for (let lastSeen = Date.now(); ;) {
+    const slots = 'poll' in request ? this.#slots.streams : isLongPoll ? this.#slots.waiting : this.#slots.quick;
+    for (let lastAnswerAt = Date.now(); ;) {
       signal?.throwIfAborted();
       const answer = await unlessAborted(
         slots.run(() => this.#exchange(request)),
@@ -96,15 +97,15 @@ export class FleetConnection {
       );
       if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
         // The node is busy because its database is restarting or failing over. Keep retrying until `reconnectMs` has passed.
-        if (Date.now() - lastSeen >= this.#reconnectMs) throw decodeError(answer.error);
+        if (Date.now() - lastAnswerAt >= this.#reconnectMs) throw decodeError(answer.error);
       } else if (typeof answer !== 'string') {
         if ('value' in answer) return answer.value as T;
         if ('error' in answer && answer.error.code !== 'closed') throw decodeError(answer.error);
-        lastSeen = Date.now();
+        lastAnswerAt = Date.now();
         // `pending` means that the fleet is still working on the request, so ask again at once.
         if ('pending' in answer) continue;
       }
-      if (Date.now() - lastSeen >= this.#reconnectMs) {
+      if (Date.now() - lastAnswerAt >= this.#reconnectMs) {
         const why = this.fleet.node !== undefined && typeof answer === 'string' ? ` (${answer})` : '';
         throw new ClosedError(
           `the fleet ${this.fleet.name} has not answered for ${this.#reconnectMs} ms${why}: start it with skein up`,
@@ -132,7 +133,7 @@ function embeddedStore(home: string, fleet: string): string {
   return join(partitionDirectory(home, fleet, 0), 'store.db');
 }
 
-async function exchange(store: string, request: FleetRequest): Promise<FleetAnswer | string> {
+async function askFleetSocket(store: string, request: FleetRequest): Promise<FleetAnswer | string> {
   const answer = await askSocket(store, 'fleet', request);
   if (typeof answer === 'string') return answer;
   return answer.ok ? (answer as unknown as FleetAnswer) : answer.detail;

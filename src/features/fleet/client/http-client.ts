@@ -12,7 +12,7 @@ const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
 /** A contract's full type, such as `shop.intent.order.v1`, or its short name, `order`. */
 type ContractName<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
 /** Selects from the union `C` the contract with the name or type `N`. */
-type Named<C extends Contract, N> = C extends unknown ? (N extends ContractName<C> ? C : never) : never;
+type ContractNamed<C extends Contract, N> = C extends unknown ? (N extends ContractName<C> ? C : never) : never;
 type Data<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
 type Result<C> = C extends Contract<unknown, infer R> ? R : never;
 
@@ -43,11 +43,15 @@ export interface HttpClient<C extends Contract = Contract> extends Pick<MessageM
    */
   send<N extends ContractName<C>>(
     contract: N,
-    data: Data<Named<C, N>>,
+    data: Data<ContractNamed<C, N>>,
     key?: string | SendOptions,
-  ): Promise<{ readonly id: MessageId<Result<Named<C, N>>> }>;
+  ): Promise<{ readonly id: MessageId<Result<ContractNamed<C, N>>> }>;
   /** `send` followed by `result`. */
-  call<N extends ContractName<C>>(contract: N, data: Data<Named<C, N>>, key?: string | SendOptions): Promise<Result<Named<C, N>>>;
+  call<N extends ContractName<C>>(
+    contract: N,
+    data: Data<ContractNamed<C, N>>,
+    key?: string | SendOptions,
+  ): Promise<Result<ContractNamed<C, N>>>;
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
   /** Delivers a signal, by its name or that of its contract. False if the message has ended or is unknown. Default `data`: `{}`. */
@@ -95,7 +99,7 @@ export function createClient(options: ClientOptions): HttpClient {
   const messagePath = (id: string, rest = ''): string => `${base}/messages/${segment(id)}${rest}`;
   // Makes a call about a message. Resolves with false if the server answers `not-open`, which means that the message has ended or
   // is unknown.
-  const ifOpen = (call: Call): Promise<boolean> =>
+  const callIfMessageOpen = (call: Call): Promise<boolean> =>
     http.json(call).then(
       () => true,
       (error: unknown) => (error instanceof SkeinError && error.code === 'not-open' ? false : Promise.reject(error)),
@@ -138,12 +142,12 @@ export function createClient(options: ClientOptions): HttpClient {
       }
     },
     signal: async (id, name, data = {}, key = randomKey()) =>
-      ifOpen({
+      callIfMessageOpen({
         path: messagePath(id, `/signals/${segment(name)}`),
         body: { data: copyJson(data, `the signal ${name}`) },
         headers: keyHeader(key),
       }),
-    cancel: async (id) => ifOpen({ path: messagePath(id, '/cancel'), body: {} }),
+    cancel: async (id) => callIfMessageOpen({ path: messagePath(id, '/cancel'), body: {} }),
     describe: async (id) => http.json({ path: messagePath(id) }),
     async find({ attributes, ...query }) {
       // An attribute that is `undefined` by mistake must not widen the search, so it is sent as null, which the server rejects.

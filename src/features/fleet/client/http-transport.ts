@@ -16,7 +16,7 @@ import {
 const PAUSE_MS = 100;
 const PAUSE_MS_MAX = 2_000;
 const IDLE_TIMEOUT_MS = 45_000; // the idle timeout; the server answers or sends a heartbeat within 30 seconds
-const TEMPORARY = new Set([429, 502, 503, 504]);
+const RETRYABLE_STATUSES = new Set([429, 502, 503, 504]);
 
 /** The options of `createClient`. */
 export interface ClientOptions {
@@ -59,15 +59,15 @@ export class Transport {
 
   /** Makes a request with retries, and parses the response. The call must be idempotent. */
   async json<T>(call: Call): Promise<T> {
-    for (const retries = this.#retries(call); ;) {
+    for (const waitOrRethrow = this.#createRetryHandler(call); ;) {
       try {
         let text = '';
         // oxlint-disable-next-line no-await-in-loop -- one attempt after another
-        for await (const part of this.#text(call)) text += part;
+        for await (const part of this.#fetchText(call)) text += part;
         return parse(text) as T;
       } catch (error) {
         // oxlint-disable-next-line no-await-in-loop -- as above
-        await retries(error);
+        await waitOrRethrow(error);
       }
     }
   }
@@ -77,17 +77,20 @@ export class Transport {
    */
   async *events<T>(call: Call): AsyncGenerator<T> {
     let lastId: string | undefined;
-    for (let retries = this.#retries(call); ;) {
+    for (let waitOrRethrow = this.#createRetryHandler(call); ;) {
       try {
-        let rest = '';
+        let incompleteEvent = '';
         // oxlint-disable-next-line no-await-in-loop -- one connection after another
-        for await (const part of this.#text({ ...call, headers: { accept: 'text/event-stream', 'last-event-id': lastId } })) {
-          const blocks = part.includes('\n') ? (rest + part).split('\n\n') : [rest + part];
-          rest = blocks.pop()!;
+        for await (const part of this.#fetchText({
+          ...call,
+          headers: { accept: 'text/event-stream', 'last-event-id': lastId },
+        })) {
+          const blocks = part.includes('\n') ? (incompleteEvent + part).split('\n\n') : [incompleteEvent + part];
+          incompleteEvent = blocks.pop()!;
           for (const block of blocks) {
             const { event, id, data } = parseEventFields(block);
             if (event === 'problem') throw problemToError(parse(data ?? '') as Problem);
-            retries = this.#retries(call);
+            waitOrRethrow = this.#createRetryHandler(call);
             lastId = id ?? lastId;
             call.signal?.throwIfAborted();
             if (data !== undefined) yield parse(data) as T;
@@ -96,7 +99,7 @@ export class Transport {
         throw unreachable('the stream broke off');
       } catch (error) {
         // oxlint-disable-next-line no-await-in-loop -- as above
-        await retries(error);
+        await waitOrRethrow(error);
       }
     }
   }
@@ -105,7 +108,7 @@ export class Transport {
    * Returns an error handler for a retry loop. It backs off after a temporary error, and rethrows any other error, or one that
    * has lasted longer than `retryMs`.
    */
-  #retries({ signal }: Call): (error: unknown) => Promise<void> {
+  #createRetryHandler({ signal }: Call): (error: unknown) => Promise<void> {
     let [deadline, pauseMs] = [Infinity, PAUSE_MS];
     return async (error) => {
       signal?.throwIfAborted();
@@ -118,7 +121,7 @@ export class Transport {
   }
 
   /** Makes one request, and yields the response body only as fast as the caller reads it. */
-  async *#text({ path, query = {}, body, headers, signal }: Call): AsyncGenerator<string> {
+  async *#fetchText({ path, query = {}, body, headers, signal }: Call): AsyncGenerator<string> {
     const { url, token, fetch: send = fetch } = this.#options;
     const bearer = typeof token === 'function' ? await token() : token;
     const search = String(new URLSearchParams(definedEntries(query)));
@@ -186,7 +189,7 @@ function parseProblem(status: number, text: string): Problem {
   if (problem?.code !== undefined) return problem;
   return {
     status,
-    code: TEMPORARY.has(status) ? 'unavailable' : 'bad-response',
+    code: RETRYABLE_STATUSES.has(status) ? 'unavailable' : 'bad-response',
     detail: `HTTP ${status}: ${text.slice(0, 100)}`,
   };
 }
@@ -198,7 +201,7 @@ function problemToError({ status, code, detail, details = [] }: Problem): Error 
   if (code === 'closed') return new ClosedError(message);
   return code === 'overloaded'
     ? new OverloadedError(message)
-    : new SkeinError(code, message, { retryable: TEMPORARY.has(status) });
+    : new SkeinError(code, message, { retryable: RETRYABLE_STATUSES.has(status) });
 }
 
 function unreachable(message: string, cause?: unknown): Error {

@@ -49,9 +49,9 @@ export class MessageClient {
   }
 
   private constructor(connection: FleetConnection, person: string, all: readonly ListedContract[]) {
-    const taken = all.filter(({ roles }) => roles.includes('input') || roles.includes('offer'));
-    const isShared = (name: string): boolean => taken.filter((one) => one.name === name).length > 1;
-    this.contracts = new Map(taken.map((one) => [(isShared(one.name) ? one.type : one.name).replaceAll('.', '_'), one]));
+    const sendable = all.filter(({ roles }) => roles.includes('input') || roles.includes('offer'));
+    const isShared = (name: string): boolean => sendable.filter((one) => one.name === name).length > 1;
+    this.contracts = new Map(sendable.map((one) => [(isShared(one.name) ? one.type : one.name).replaceAll('.', '_'), one]));
     this.fleet = connection.fleet.name;
     this.#connection = connection;
     this.#waiters = new ResultWaiters(connection);
@@ -73,10 +73,10 @@ export class MessageClient {
       tracestate,
       ...this.#sender,
     } as const;
-    const late = AbortSignal.timeout(SEND_MS);
-    const { id, conflict } = await this.#connection.request<Receipt>(request, late).catch((error: unknown) => {
+    const timeout = AbortSignal.timeout(SEND_MS);
+    const { id, conflict } = await this.#connection.request<Receipt>(request, timeout).catch((error: unknown) => {
       const what = `the fleet ${this.fleet} has not accepted the message within ${SEND_MS / 1000} s, but may still do so`;
-      throw late.aborted ? new TimeoutError(what) : error;
+      throw timeout.aborted ? new TimeoutError(what) : error;
     });
     if (conflict !== true) return id;
     throw new SkeinError('invalid-data', `nothing was sent: message ${id} has the same idempotency key, but different data`);
@@ -100,12 +100,12 @@ export class MessageClient {
   /** Yields the current state and then each change, until the message has ended or `waitMs` have passed. */
   async *watch(id: string, signal: AbortSignal, waitMs: number = Infinity): AsyncGenerator<MessageState> {
     const until = performance.now() + waitMs;
-    for (let last = ''; last === '' || performance.now() < until;) {
+    for (let lastJson = ''; lastJson === '' || performance.now() < until;) {
       // oxlint-disable-next-line no-await-in-loop -- polling for approvals
-      const now = await this.state(id, signal, last === '' ? 0 : Math.min(POLL_MS, until - performance.now()));
-      if (JSON.stringify(now) !== last) yield now;
-      if (now.state !== 'pending' && now.state !== 'held') return;
-      last = JSON.stringify(now);
+      const current = await this.state(id, signal, lastJson === '' ? 0 : Math.min(POLL_MS, until - performance.now()));
+      if (JSON.stringify(current) !== lastJson) yield current;
+      if (current.state !== 'pending' && current.state !== 'held') return;
+      lastJson = JSON.stringify(current);
     }
   }
 

@@ -32,9 +32,9 @@ const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'deliver
 
 export function remoteAccess(request: Request): MessageAccess {
   const polls = new StreamPolls(request);
-  const single = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
+  const forwarded = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
   return {
-    ...(Object.fromEntries(single) as Pick<MessageAccess, SingleRequest>),
+    ...(Object.fromEntries(forwarded) as Pick<MessageAccess, SingleRequest>),
     read: (cursor, stop) => polls.read(cursor, stop),
   };
 }
@@ -104,14 +104,14 @@ class StreamPolls {
 
   async read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null> {
     const read: Read = { cursor, stop, waiters: new Set(), outcome: null };
-    this.#ask(read);
+    this.#enqueue(read);
     await stop.wait(read.waiters);
     const { outcome } = read;
     if (outcome === null || 'value' in outcome) return outcome?.value ?? null;
     throw 'thrown' in outcome ? outcome.thrown : decodeError(outcome.error);
   }
 
-  #ask(read: Read): void {
+  #enqueue(read: Read): void {
     if (this.#queuedReads.push(read) === 1) setImmediate(() => void this.#poll());
   }
 
@@ -121,12 +121,12 @@ class StreamPolls {
    */
   async #poll(): Promise<void> {
     const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;
-    const unasked = this.#queuedReads.filter(isOpen);
+    const newReads = this.#queuedReads.filter(isOpen);
     this.#queuedReads = [];
-    if (unasked.length === 0) return;
-    const [replaces, taken = []] =
+    if (newReads.length === 0) return;
+    const [replaces, inheritedReads = []] =
       this.#polls.size < POLLS_MAX ? [] : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));
-    const [poll, reads] = [randomUUID(), [...taken.filter(isOpen), ...unasked]];
+    const [poll, reads] = [randomUUID(), [...inheritedReads.filter(isOpen), ...newReads]];
     const settle = (read: Read, outcome: Read['outcome']): void => {
       read.outcome ??= outcome;
       for (const wake of read.waiters) wake();
@@ -140,7 +140,7 @@ class StreamPolls {
     } catch (thrown) {
       for (const read of this.#polls.get(poll) ?? []) settle(read, { thrown });
     }
-    for (const read of this.#polls.get(poll) ?? []) if (isOpen(read)) this.#ask(read);
+    for (const read of this.#polls.get(poll) ?? []) if (isOpen(read)) this.#enqueue(read);
     this.#polls.delete(poll);
   }
 }

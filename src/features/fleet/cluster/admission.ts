@@ -33,7 +33,7 @@ export async function enterRoster(
   onWait: (detail: string) => void,
 ): Promise<void> {
   await forgetDeadNodes(database, fleet.name);
-  const firstSeen = new Map<string, number>();
+  const seenExpiries = new Map<string, number>();
   for (; ; await sleep(POLL_MS)) {
     const isAdmitted = await database.transaction(async (transaction) => {
       // The row lock serializes nodes that start at the same time.
@@ -43,19 +43,19 @@ export async function enterRoster(
       if (skew !== null) throw new SkeinError('clock-skew', skew);
       // `replaces` was read from the state directory. If that directory is a copy, the original's process may still be alive, so
       // the machine and the directory's path must match too.
-      const ended = roster.nodes.find(
+      const predecessor = roster.nodes.find(
         (one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home,
       );
-      if (ended !== undefined) await removeNode(transaction, fleet.name, ended.session);
+      if (predecessor !== undefined) await removeNode(transaction, fleet.name, predecessor.session);
       const conflicts = roster.nodes.flatMap((other) => {
-        const error = other === ended ? null : conflictWith(entry, other);
+        const error = other === predecessor ? null : conflictWith(entry, other);
         return error === null ? [] : [{ other, error }];
       });
       for (const { other, error } of conflicts) {
-        if (other.expiresAt > (firstSeen.get(other.session) ?? Infinity)) throw error;
-        if (firstSeen.size === 0)
+        if (other.expiresAt > (seenExpiries.get(other.session) ?? Infinity)) throw error;
+        if (seenExpiries.size === 0)
           onWait(`waiting up to ${fleet.leaseMs / 1000} s to see whether the node ${other.name} has ended`);
-        firstSeen.set(other.session, other.expiresAt);
+        seenExpiries.set(other.session, other.expiresAt);
       }
       return conflicts.length === 0 && writeNode(transaction, fleet, entry);
     });

@@ -36,7 +36,7 @@ export class Asker {
   readonly #database: Queryable;
   readonly #fleet: FleetSettings;
   readonly #transport: EnvelopeTransport;
-  readonly #problem: () => string | null;
+  readonly #transportProblem: () => string | null;
   readonly #attempts = new Set<AbortController>();
   #roster: Roster;
   #reading: Promise<unknown> | null = null;
@@ -56,7 +56,7 @@ export class Asker {
     this.#fleet = fleet;
     this.#roster = roster;
     this.#transport = transport;
-    this.#problem = problem;
+    this.#transportProblem = problem;
   }
 
   get roster(): Roster {
@@ -84,16 +84,16 @@ export class Asker {
     if (Buffer.byteLength(envelope) > MESSAGE_BYTES_MAX)
       throw new PayloadTooLargeError(`the request ${request.verb}`, MESSAGE_BYTES_MAX);
     const started = performance.now();
-    const isLate = (): boolean => performance.now() - started >= timeoutMs;
+    const hasTimedOut = (): boolean => performance.now() - started >= timeoutMs;
     let failure: string | null = null;
     for (let failures = 0; ; failures++) {
       signal?.throwIfAborted();
       if (this.#isClosed) throw new ClosedError(`the connection to the fleet ${this.#fleet.name} is closed`);
       const node = this.#locate(target);
       const isGone = node === null && 'node' in target && this.#roster.askedAt >= started;
-      if (isGone || (failures > 0 && isLate())) throw this.#unreachable(target, node, failure);
+      if (isGone || (failures > 0 && hasTimedOut())) throw this.#unreachable(target, node, failure);
       try {
-        const text = node === null ? null : await this.#attempt(target, node, envelope, isLate, signal);
+        const text = node === null ? null : await this.#attempt(target, node, envelope, hasTimedOut, signal);
         const answer = JSON.parse(text ?? 'null') as ControlAnswer | null;
         if (answer !== null) return answer;
       } catch (error) {
@@ -124,13 +124,13 @@ export class Asker {
     target: AskTarget,
     node: NodeInfo,
     envelope: string,
-    isLate: () => boolean,
+    hasTimedOut: () => boolean,
     signal: AbortSignal | undefined,
   ): Promise<string | null> {
     const attempt = new AbortController();
     const abort = (): void => attempt.abort();
     const watch = setInterval(() => {
-      if (isLate() || this.#locate(target)?.session !== node.session) abort();
+      if (hasTimedOut() || this.#locate(target)?.session !== node.session) abort();
       else this.#refreshRoster(this.#fleet.leaseMs / 4);
     }, WATCH_MS);
     this.#attempts.add(attempt);
@@ -168,7 +168,7 @@ export class Asker {
           ? `no node holds the partition ${target.host}`
           : `the node ${node.name}, which holds the partition ${target.host}, did not answer`;
     const refusals = 'host' in target && node === null ? describeHostRefusals(this.#roster, target.host) : null;
-    const why = this.#readError ?? this.#problem() ?? failure ?? refusals;
+    const why = this.#readError ?? this.#transportProblem() ?? failure ?? refusals;
     return new SkeinError('unreachable', why === null ? what : `${what}: ${why}`, { retryable: true });
   }
 }

@@ -94,21 +94,23 @@ async function checkFleet(
   const settings = `the fleet ${fleet.name} has ${partitionCount(fleet, roster.owners)} partitions and a lease of ${fleet.leaseMs / 1000} s`;
   const checks = [check('settings', describeSettingsConflict(fleet, options, live.length > 0), settings)];
   if (options.node !== undefined) {
-    const own = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;
+    const ownSession = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;
     const node = { name: options.node, nats: hasNats === undefined ? 'none' : 'up' } as const;
-    const conflict = live.map((other) => (other.session === own ? null : conflictWith(node, other))).find((one) => one !== null);
+    const conflict = live
+      .map((other) => (other.session === ownSession ? null : conflictWith(node, other)))
+      .find((one) => one !== null);
     checks.push(check('node', conflict?.message ?? null, `no other node of ${fleet.name} is in the way of ${options.node}`));
   }
   if (live.length === 0) return [...checks, check('roster', null, `no node of ${fleet.name} is up`)];
-  const silent = hasNats === true ? await pingNodes(fleet, roster, options) : null;
+  const pingErrors = hasNats === true ? await pingNodes(fleet, roster, options) : null;
   const unowned = roster.owners.filter(({ node }) => node === null);
-  const waiting = unowned.map(
+  const unownedProblems = unowned.map(
     ({ host }) => `no node holds ${host} (${describeHostRefusals(roster, host) ?? 'a takeover may be under way'})`,
   );
   return [
     ...checks,
-    check('roster', silent, `up in ${fleet.name}: ${live.map(({ name }) => name).join(', ')}`),
-    check('partitions', waiting.join('; ') || null, `every partition of ${fleet.name} has a node`),
+    check('roster', pingErrors, `up in ${fleet.name}: ${live.map(({ name }) => name).join(', ')}`),
+    check('partitions', unownedProblems.join('; ') || null, `every partition of ${fleet.name} has a node`),
   ];
 }
 
@@ -124,6 +126,6 @@ async function pingNodes(fleet: FleetSettings, { nodes }: Roster, options: Check
 }
 
 /** Builds a check's result: failed with `problem` as its detail, or passed if `problem` is null. */
-function check(name: ClusterCheck['name'], problem: string | null, found: string): ClusterCheck {
-  return { name, ok: problem === null, detail: problem ?? found };
+function check(name: ClusterCheck['name'], problem: string | null, successDetail: string): ClusterCheck {
+  return { name, ok: problem === null, detail: problem ?? successDetail };
 }

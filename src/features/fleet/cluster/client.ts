@@ -78,7 +78,7 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
       stores: () => (stores ??= regions.read()),
       nodes: async () => (await asker.read()).nodes,
       owners: async () => (await asker.read()).owners,
-      ask: (target, request, how) => asker.ask(target, request, how),
+      ask: (target, request, askOptions) => asker.ask(target, request, askOptions),
       async close() {
         asker.close();
         await (closing ??= Promise.all([

@@ -55,8 +55,8 @@ export class AnyNode {
   #node: string | null = null;
   /** The last node that did not answer. */
   #unresponsiveNode: string | null = null;
-  #busy = 0;
-  #idle: NodeJS.Timeout | undefined;
+  #activeCalls = 0;
+  #idleTimer: NodeJS.Timeout | undefined;
 
   constructor(options: ConnectClusterOptions) {
     this.#options = options;
@@ -103,21 +103,21 @@ export class AnyNode {
   }
 
   async close(): Promise<void> {
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     const link = this.#link;
     this.#link = null;
     await link?.then((one) => one.close()).catch(() => {});
   }
 
   #acquire(): Promise<ClusterLink> {
-    clearTimeout(this.#idle);
-    this.#busy += 1;
+    clearTimeout(this.#idleTimer);
+    this.#activeCalls += 1;
     return (this.#link ??= this.#connect());
   }
 
   #release(): void {
-    this.#busy -= 1;
-    if (this.#busy === 0) this.#idle = setTimeout(() => void this.close(), IDLE_MS).unref();
+    this.#activeCalls -= 1;
+    if (this.#activeCalls === 0) this.#idleTimer = setTimeout(() => void this.close(), IDLE_MS).unref();
   }
 
   async #connect(): Promise<ClusterLink> {
@@ -143,9 +143,9 @@ export class AnyNode {
       throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
     const { home } = this.#options;
     const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;
-    const own = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
+    const localNode = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
     const reachable = up.filter(({ name, nats }) => nats !== 'down' && name !== this.#unresponsiveNode);
     const candidates = reachable.length > 0 ? reachable : up;
-    return (own ?? candidates[randomInt(candidates.length)]!).name;
+    return (localNode ?? candidates[randomInt(candidates.length)]!).name;
   }
 }

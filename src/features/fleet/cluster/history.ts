@@ -43,28 +43,28 @@ export async function startHistory(
   const isHeld = ({ name }: LedgerHead): boolean => node.holds(name);
 
   let reported: readonly string[] = [];
-  const witness = async (maySign: (head: LedgerHead) => boolean): Promise<void> => {
+  const signLedgers = async (maySign: (head: LedgerHead) => boolean): Promise<void> => {
     const problems = await witnessLedgers(await stores(), fleet.name, path, maySign);
     for (const problem of problems) if (!reported.includes(problem)) node.report('error', `${problem}: run skein verify`);
     reported = problems;
   };
-  const index = async (): Promise<void> => {
+  const indexLedgers = async (): Promise<void> => {
     for (const head of (await heads()).filter(isHeld)) {
       await indexHistory(head.database, head, { signal });
       await applyPrunings(head.database, head, signal); // completes a pruning that was interrupted
     }
   };
-  const searchable = new Map<string, number>();
+  const indexedLengths = new Map<string, number>();
   const indexMessages = async (): Promise<void> => {
     for (const head of (await heads()).filter(isHeld)) {
-      if (searchable.get(head.name) === head.length) continue;
+      if (indexedLengths.get(head.name) === head.length) continue;
       await indexInBackground(clusterPartition(fleet.name, head), signal);
-      searchable.set(head.name, head.length);
+      indexedLengths.set(head.name, head.length);
     }
   };
   // Prunes the history older than `maxAgeMs`. In each database, the owner of the first partition also deletes the blobs that are
   // no longer needed.
-  const retain = async (maxAgeMs: number): Promise<void> => {
+  const applyRetention = async (maxAgeMs: number): Promise<void> => {
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
     for (const head of all.filter(isHeld)) {
@@ -93,22 +93,22 @@ export async function startHistory(
     }
   };
 
-  const signing = repeat('signing the ledgers', fleet.leaseMs, () => witness(isHeld));
+  const signing = repeat('signing the ledgers', fleet.leaseMs, () => signLedgers(isHeld));
   const others = [
-    repeat('indexing the history', fleet.leaseMs, index),
+    repeat('indexing the history', fleet.leaseMs, indexLedgers),
     repeat('indexing the messages', fleet.leaseMs, indexMessages),
   ];
   if (retention !== undefined) {
     const intervalMs = Math.min(Math.max(retention.maxAgeMs / 10, RETENTION_MS.min), RETENTION_MS.max);
-    others.push(repeat('applying the retention', intervalMs, () => retain(retention.maxAgeMs)));
+    others.push(repeat('applying the retention', intervalMs, () => applyRetention(retention.maxAgeMs)));
   }
-  const unserve = node.serve({ witness: async () => ({ ok: true, reading: readWitness(path) }) });
+  const stopServing = node.serve({ witness: async () => ({ ok: true, reading: readWitness(path) }) });
   return {
     async close() {
       stop.abort();
-      unserve();
+      stopServing();
       // Sign the ledgers of the closed partitions one last time. If that fails, their next owner signs them.
-      const last = signing.then(() => witness(({ isOpen }) => !isOpen)).catch(() => {});
+      const last = signing.then(() => signLedgers(({ isOpen }) => !isOpen)).catch(() => {});
       await Promise.race([Promise.all([last, ...others]), sleep(CLOSING_MS, undefined, { ref: false })]);
     },
   };

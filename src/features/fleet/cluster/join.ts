@@ -46,8 +46,8 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
   let node: Node | null = null;
   try {
     // The record that the node's previous process left in the state directory. A `session` is the id of one process lifetime.
-    const before = readRecord(home, options.fleet);
-    const [name, session] = [options.node ?? before?.node ?? newName(), randomUUID()];
+    const previousRecord = readRecord(home, options.fleet);
+    const [name, session] = [options.node ?? previousRecord?.node ?? newName(), randomUUID()];
     const warn = (detail: string): void => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail });
     const database = closeLater(await openDatabase(store, security, { onConnectionLimit: warn }));
     closeLater(await serveNodeSocket(home, options.fleet, () => node));
@@ -89,7 +89,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       cipher,
       spiffeId,
     };
-    await enterRoster(database, fleet, initialNodeEntry(parts), before?.session ?? null, (detail) =>
+    await enterRoster(database, fleet, initialNodeEntry(parts), previousRecord?.session ?? null, (detail) =>
       onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
     );
     node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
@@ -144,21 +144,23 @@ async function serveNodeSocket(home: string, fleet: string, node: () => Node | n
 async function checkReachable(node: Node, servers: string, since = performance.now()): Promise<void> {
   const peers = (): string[] =>
     node.view.nodes.filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name).map(({ name }) => name);
-  const asked = peers();
-  if (asked.length === 0) return;
+  const pingedPeers = peers();
+  if (pingedPeers.length === 0) return;
   // Within two lease periods, the roster shows whether a peer has died or lost its connection to NATS. Such a peer is not
   // expected to answer.
   const timeoutMs = 2 * node.fleet.leaseMs;
   const answered = new AbortController();
   try {
-    await Promise.any(asked.map((name) => node.ask({ node: name }, { verb: 'ping' }, { timeoutMs, signal: answered.signal })));
+    await Promise.any(
+      pingedPeers.map((name) => node.ask({ node: name }, { verb: 'ping' }, { timeoutMs, signal: answered.signal })),
+    );
   } catch (error) {
-    const silent = asked.findIndex((name) => peers().includes(name));
-    if (silent === -1) return;
+    const silentPeerIndex = pingedPeers.findIndex((name) => peers().includes(name));
+    if (silentPeerIndex === -1) return;
     // A request to a node that has just died or restarted fails at once, so try again until the timeout.
     if (performance.now() - since < timeoutMs - ASK_AGAIN_MS)
       return await sleep(ASK_AGAIN_MS).then(() => checkReachable(node, servers, since));
-    const why = errorMessage((error as AggregateError).errors[silent]);
+    const why = errorMessage((error as AggregateError).errors[silentPeerIndex]);
     throw new SkeinError('unreachable', `${why}; check that it uses the same NATS cluster and account as this node (${servers})`);
   } finally {
     answered.abort();

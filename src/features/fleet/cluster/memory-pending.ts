@@ -47,7 +47,7 @@ export class PendingRows implements RequestStore {
   async get(key: string): Promise<PendingLearn> {
     const [row] = await this.#query('SELECT request FROM skein.memory_pending WHERE fleet = $1 AND key = $2', key);
     if (row === undefined) throw new NonRetryableError(`the text to learn is gone: ${key} was deleted from skein.memory_pending`);
-    return this.#open(key, row.request);
+    return this.#decode(key, row.request);
   }
 
   async remove(key: string): Promise<void> {
@@ -66,13 +66,13 @@ export class PendingRows implements RequestStore {
   async unlearned(): Promise<PendingLearnRequest[]> {
     const rows = await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1');
     const place = `skein.memory_pending in PostgreSQL at ${this.#database.name}`;
-    return Promise.all(rows.map(async ({ key, request }) => ({ place, text: (await this.#open(key, request)).text })));
+    return Promise.all(rows.map(async ({ key, request }) => ({ place, text: (await this.#decode(key, request)).text })));
   }
 
   /** Deletes one user's pending requests in all partitions. `user` is the hash of the user's id. */
   async discardForUser(user: string): Promise<void> {
     for (const { key, request } of await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1'))
-      if ((await this.#open(key, request)).user === user) await this.remove(key);
+      if ((await this.#decode(key, request)).user === user) await this.remove(key);
   }
 
   /** Moves the requests that an embedded fleet left in the state directory `home` into the database. */
@@ -85,7 +85,7 @@ export class PendingRows implements RequestStore {
     }
   }
 
-  async #open(key: string, sealed: Buffer): Promise<PendingLearn> {
+  async #decode(key: string, sealed: Buffer): Promise<PendingLearn> {
     const bytes = await openValue(this.#cipher, sealed, key, `PostgreSQL at ${this.#database.name}`);
     return JSON.parse(new TextDecoder().decode(bytes)) as PendingLearn;
   }

@@ -48,30 +48,30 @@ export async function startMemory(
     throw new InvalidOptionError(
       '"memory.consensus" and "memory.nats" are for embedded fleets: the nodes of a cluster share one memory through PostgreSQL',
     );
-  const shared = await startReplica(node, memorySettings, stopping, null);
-  const own =
+  const fleetReplica = await startReplica(node, memorySettings, stopping, null);
+  const regionReplica =
     region &&
     (await startReplica(node, memorySettings, stopping, region).catch(async (error: unknown) => {
-      await shared.close();
+      await fleetReplica.close();
       throw error;
     }));
   const open: ClusterMemory['open'] = async (options = {}) => {
     checkOptions('memory', options, { region: is.text });
-    if (options.region === undefined) return shared.open();
-    if (options.region === region?.name) return own!.open();
+    if (options.region === undefined) return fleetReplica.open();
+    if (options.region === region?.name) return regionReplica!.open();
     throw new InvalidOptionError(
       `the node ${node.name} has no memory of the region ${options.region}: only the nodes of a region with its own database do`,
     );
   };
-  const placed = definition.agents.filter(({ plan }) => plan.placement?.['region'] === region?.name);
-  const addresses = new Set(placed.map(({ plan }) => agentAddress(node.fleet.name, plan.name)));
+  const regionAgents = definition.agents.filter(({ plan }) => plan.placement?.['region'] === region?.name);
+  const addresses = new Set(regionAgents.map(({ plan }) => agentAddress(node.fleet.name, plan.name)));
   return {
-    ...shared,
+    ...fleetReplica,
     open,
-    replicas: own === null ? [shared] : [shared, own],
+    replicas: regionReplica === null ? [fleetReplica] : [fleetReplica, regionReplica],
     ofPartition(name) {
-      const swept = (replica: Replica) => ({ ...replica, pending: new SweptRequests(replica.pending.of(name)) });
-      const [common, local] = [swept(shared), own && swept(own)];
+      const withSweeping = (replica: Replica) => ({ ...replica, pending: new SweptRequests(replica.pending.of(name)) });
+      const [common, local] = [withSweeping(fleetReplica), regionReplica && withSweeping(regionReplica)];
       const regional = local && regionalMemory(local, common);
       return {
         ...common,
@@ -79,7 +79,7 @@ export async function startMemory(
         sweep: (partition) => void Promise.all([common.pending.sweep(partition), local?.pending.sweep(partition)]),
       };
     },
-    close: async () => void (await Promise.all([shared.close(), own?.close()])),
+    close: async () => void (await Promise.all([fleetReplica.close(), regionReplica?.close()])),
   };
 }
 
@@ -94,8 +94,9 @@ async function startReplica(
   region: OwnRegion | null,
 ): Promise<Replica> {
   let problem: string | null = null;
-  const onProblem = (now: string | null): void => {
-    problem = now === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${now}`;
+  const onProblem = (detail: string | null): void => {
+    problem =
+      detail === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${detail}`;
     if (problem !== null) node.report('warn', problem);
   };
   const { fleet, home } = node;

@@ -25,7 +25,7 @@ import { isLive } from './roster.ts';
 import type { NodeInfo } from './types.ts';
 
 // The minimum retention of an operation, so that a repeated idempotency key does not run again.
-const KEY_KEPT_MS = 24 * 3_600_000;
+const RETENTION_MS_MIN = 24 * 3_600_000;
 const CLOSING_MS = 1000; // how long `close` waits for the last ledger entries; the next root writes any that remain
 const PRUNE_EVERY_MS = 600_000;
 
@@ -50,7 +50,7 @@ export class ClusterMeshLink implements MeshLink {
   /** The sessions of the nodes that accept compressed frames. */
   #compressionPeers = new Set<string>();
   readonly #elect = oneAtATime(
-    () => this.#followLease(),
+    () => this.#runElection(),
     (error) => this.#report("reading the lease of the mesh's root", error),
   );
   readonly #record = oneAtATime(
@@ -59,10 +59,10 @@ export class ClusterMeshLink implements MeshLink {
   );
   #started: { readonly tables: MeshTables; readonly handlers: LinkHandlers } | null = null;
   #starting: Promise<void> | null = null;
-  #lease: RootLease | null = null;
+  #rootLease: RootLease | null = null;
   #root: RunningRoot | null = null;
   #prunedAt = -Infinity;
-  #reported = '';
+  #lastReported = '';
 
   constructor(node: Node, clock: MeshClock, retention: Retention | undefined) {
     [this.node, this.labels] = [node.name, node.labels];
@@ -78,7 +78,7 @@ export class ClusterMeshLink implements MeshLink {
   }
 
   sendRoot(frame: Frame): void {
-    if (this.#lease !== null) this.#post(this.#lease.session, { to: 'root', frame });
+    if (this.#rootLease !== null) this.#post(this.#rootLease.session, { to: 'root', frame });
   }
 
   async store(id: string, records: OperationRecords): Promise<OperationRecords> {
@@ -117,7 +117,7 @@ export class ClusterMeshLink implements MeshLink {
     node.receivePosts((post, from) => this.#receive(post as Post, from));
     this.#started = { tables, handlers };
     node.monitor({
-      degraded: () => (this.#lease === null ? ['the mesh has no root'] : []),
+      degraded: () => (this.#rootLease === null ? ['the mesh has no root'] : []),
       metrics: () => [{ metric: 'skein_cluster_mesh_root', labels: '', value: Number(this.#root?.isRunning === true) }],
     });
     node.onRenewed(() => void this.#elect().then(this.#record));
@@ -126,7 +126,7 @@ export class ClusterMeshLink implements MeshLink {
     await this.#elect();
     // Tell the root that this node now runs a sector. Once the root has answered, its operations include this node's members. If
     // it does not answer in time, it later finds this node in the cluster's table of nodes.
-    const root = this.#sectors().find(({ session }) => session === this.#lease?.session);
+    const root = this.#sectors().find(({ session }) => session === this.#rootLease?.session);
     const askOptions = { timeoutMs: node.fleet.leaseMs, signal: this.#closed.signal };
     if (root !== undefined) await node.ask({ node: root.name }, { verb: 'mesh-sector' }, askOptions).catch(() => {});
   }
@@ -135,7 +135,7 @@ export class ClusterMeshLink implements MeshLink {
    * Runs one round of the election. It stops this node's root if that is out of date, claims a free root lease if this node is a
    * candidate, and gives the lease up if it no longer is. It then notifies the sector if the root has changed.
    */
-  async #followLease(): Promise<void> {
+  async #runElection(): Promise<void> {
     const [node, { tables, handlers }] = [this.#node, this.#started!];
     if (this.#closed.signal.aborted) return;
     const isCandidate = node.hasLease && rootCandidates(this.#sectors()).some(({ session }) => session === node.session);
@@ -152,8 +152,8 @@ export class ClusterMeshLink implements MeshLink {
     this.#compressionPeers = new Set(
       this.#sectors().flatMap(({ session }) => (this.#compressionPeers.has(session) ? session : [])),
     );
-    const hasChanged = lease?.term !== this.#lease?.term;
-    this.#lease = lease;
+    const hasChanged = lease?.term !== this.#rootLease?.term;
+    this.#rootLease = lease;
     if (hasChanged && lease !== null) handlers.onRootChanged();
   }
 
@@ -195,7 +195,7 @@ export class ClusterMeshLink implements MeshLink {
     if (this.#closed.signal.aborted) return;
     if (unpacks === true) this.#compressionPeers.add(from);
     const frame = unpackFrame(packed);
-    if (to === 'sector') return from === this.#lease?.session ? this.#started?.handlers.onFrame(frame) : undefined;
+    if (to === 'sector') return from === this.#rootLease?.session ? this.#started?.handlers.onFrame(frame) : undefined;
     const sector = this.#sectors().find(({ session }) => session === from);
     if (sector !== undefined) this.#root?.handle({ type: 'frame', node: sector.name, frame });
   }
@@ -216,7 +216,7 @@ export class ClusterMeshLink implements MeshLink {
       await tables.markRecorded(id);
     }
     if (this.#retention === undefined || performance.now() - this.#prunedAt < PRUNE_EVERY_MS) return;
-    await tables.prune(Math.max(KEY_KEPT_MS, this.#retention.maxAgeMs));
+    await tables.prune(Math.max(RETENTION_MS_MIN, this.#retention.maxAgeMs));
     this.#prunedAt = performance.now();
   }
 
@@ -228,8 +228,8 @@ export class ClusterMeshLink implements MeshLink {
   #report(what: string, error: unknown): void {
     const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
     const detail = `${what} failed: ${errorMessage(error)}`;
-    if (!isOutage && !this.#closed.signal.aborted && detail !== this.#reported) this.#node.report('warn', detail);
-    this.#reported = detail;
+    if (!isOutage && !this.#closed.signal.aborted && detail !== this.#lastReported) this.#node.report('warn', detail);
+    this.#lastReported = detail;
   }
 }
 

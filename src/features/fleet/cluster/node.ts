@@ -50,7 +50,7 @@ export class Node implements ClusterNode {
   readonly #asker: Asker;
   readonly #holder: PartitionHolder;
   readonly #heartbeat: Heartbeat;
-  readonly #served = new Set<HostCommands>();
+  readonly #commandSets = new Set<HostCommands>();
   readonly #listeners = new Set<(view: ClusterView) => void>();
   readonly #monitors: NodeMonitor[] = [];
   readonly #counts = { acquired: 0, 'lease-lost': 0 };
@@ -86,7 +86,7 @@ export class Node implements ClusterNode {
         ...this.#sector,
         state: this.#holder.isLeaving ? 'draining' : 'up',
       }),
-      onRenewed: (renewed, wasCutOff) => this.#renewed(renewed, wasCutOff),
+      onRenewed: (renewed, wasCutOff) => this.#applyRenewal(renewed, wasCutOff),
       onLost: (why) => {
         this.#holder.loseAll();
         this.emit('lease-lost', 'warn', `the node stops its work until it can renew its lease: ${why}`);
@@ -136,8 +136,8 @@ export class Node implements ClusterNode {
   }
 
   serve(commands: HostCommands): () => void {
-    this.#served.add(commands);
-    return () => void this.#served.delete(commands);
+    this.#commandSets.add(commands);
+    return () => void this.#commandSets.delete(commands);
   }
 
   holds(host: string): boolean {
@@ -154,7 +154,7 @@ export class Node implements ClusterNode {
     await this.#holder.settled();
     await this.renew();
     const [refused] = this.#holder.refused;
-    if (refused !== undefined && this.#others().length === 0) throw refused[1];
+    if (refused !== undefined && this.#otherLiveNodes().length === 0) throw refused[1];
   }
 
   renew(): Promise<void> {
@@ -164,7 +164,8 @@ export class Node implements ClusterNode {
   /** Publishes this node's row in the roster, and asks the other nodes to read it now instead of at their next renewal. */
   announce(): Promise<unknown> {
     return (this.#announcing = this.renew().then(() => {
-      for (const { name } of this.#others()) this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
+      for (const { name } of this.#otherLiveNodes())
+        this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
     }));
   }
 
@@ -249,7 +250,7 @@ export class Node implements ClusterNode {
 
   /** Runs a command of the node itself. */
   answer(request: ControlRequest): Promise<ControlAnswer> {
-    return runCommand([...this.#served].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
+    return runCommand([...this.#commandSets].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
   }
 
   /**
@@ -287,7 +288,7 @@ export class Node implements ClusterNode {
   }
 
   /** Applies the roster after a lease renewal. `wasCutOff` is true if the previous renewal failed or was late. */
-  #renewed(roster: Roster, wasCutOff: boolean): void {
+  #applyRenewal(roster: Roster, wasCutOff: boolean): void {
     this.#asker.updateRoster(roster);
     this.#holder.applyRoster(roster, wasCutOff);
     const problems = this.#problems();
@@ -305,7 +306,7 @@ export class Node implements ClusterNode {
     return [this.#parts.messenger?.problem ?? null, clockProblem(this.#asker.roster)].filter((one) => one !== null);
   }
 
-  #others(): NodeInfo[] {
+  #otherLiveNodes(): NodeInfo[] {
     return this.view.nodes.filter((node) => isLive(node) && node.session !== this.session);
   }
 }

@@ -42,14 +42,16 @@ import { hostId } from '../../../platform/host-address.ts';
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
-  const how = { ...context.how, store };
-  const [{ name }, { home, nats, security, clock = systemClock() }] = [definition, how];
+  const openOptions = { ...context.how, store };
+  const [{ name }, { home, nats, security, clock = systemClock() }] = [definition, openOptions];
   refuseEmbeddedFleet(home, name);
   const failure = Promise.withResolvers<Error>();
-  const found = await Promise.all(definition.agents.map(async (agent) => Object.entries((await agent.nodeLabels?.()) ?? {})));
+  const agentLabels = await Promise.all(
+    definition.agents.map(async (agent) => Object.entries((await agent.nodeLabels?.()) ?? {})),
+  );
   const node = await joinCluster({
-    ...how,
-    labels: { ...Object.fromEntries(found.flat()), ...how.labels },
+    ...openOptions,
+    labels: { ...Object.fromEntries(agentLabels.flat()), ...openOptions.labels },
     fleet: name,
     encryptedFields: encryptedFields(definition),
     onEvent: context.report,
@@ -63,13 +65,20 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     mesh: { link, calls: calls.promise, cluster: node, clock },
     async start(mesh) {
       void failure.promise.then(context.onFailed);
-      const regions = addPlugin(await startRegions(node, definition, how));
+      const regions = addPlugin(await startRegions(node, definition, openOptions));
       addPlugin(await startHistory(node, definition.retention, regions.stores));
       const control = addPlugin(await startControl(node));
-      const limited = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
-      const memory = addPlugin(await startMemory(node, limited, stopping.signal, regions.own));
+      const limitedDefinition = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
+      const memory = addPlugin(await startMemory(node, limitedDefinition, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
-      const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
+      const services = {
+        memory,
+        onEvent: openOptions.onEvent,
+        telemetry,
+        stopping: stopping.signal,
+        budgets: control.budgets,
+        connect,
+      };
       const partitions = addPlugin(await startPartitions(node, definition, { ...services, mesh, ofFirst: MESH_LEDGER }));
       const { hosts, flow, local, log, flags, access } = partitions;
       calls.resolve(partitions.calls);
@@ -86,10 +95,10 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         });
       // There are two backlogs: the cluster's, in PostgreSQL, and a local file that may remain from before the fleet was migrated
       // to the cluster. The node that owns the first partition serves the cluster's backlog.
-      const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
-      const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
+      const [clusterBacklog, embeddedBacklog] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
+      const backlog = serve(clusterBacklog, () => node.holds(partitionHost(name, 0)));
       const users = addPlugin(
-        startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }),
+        startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [clusterBacklog, embeddedBacklog] }),
       );
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
@@ -99,7 +108,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
       await node.hold(hosts.map(control.govern).map(regions.place));
       if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
-      if (embedded.exists) await serve(embedded, () => true).start();
+      if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
       const health = control.expose({

@@ -44,7 +44,7 @@ interface Refusal {
 export class PartitionHolder {
   readonly #options: HolderOptions;
   readonly #leases: Leases;
-  readonly #shared: TenancyOptions;
+  readonly #tenancyOptions: TenancyOptions;
   readonly #hosts = new Map<string, LeasedHost>();
   readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
   readonly #refusals = new Map<string, Refusal>();
@@ -56,16 +56,16 @@ export class PartitionHolder {
     const { database, fleet, node } = options;
     this.#options = options;
     this.#leases = new Leases(database, fleet.name, node.session);
-    let turn: Promise<unknown> = Promise.resolve();
-    this.#shared = {
+    let taskQueue: Promise<unknown> = Promise.resolve();
+    this.#tenancyOptions = {
       database,
       cipher: options.cipher,
       fleet: fleet.name,
       leases: this.#leases,
       hasLease: () => options.hasLease(),
       inTurn(task) {
-        const running = turn.then(task);
-        turn = running.catch(() => {});
+        const running = taskQueue.then(task);
+        taskQueue = running.catch(() => {});
         return running;
       },
       onOpened: (host) => options.emit('acquired', 'info', `opened the partition ${host}`, host),
@@ -128,26 +128,26 @@ export class PartitionHolder {
     const { node, fleet } = this.#options;
     // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
     if (wasCutOff) this.#noTakeoverUntil = performance.now() + fleet.leaseMs / 2;
-    const plan = assignHosts(roster.nodes, roster.owners);
+    const assignment = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
       const [held, session] = [this.#tenancies.get(host), roster.sessions.get(host)];
-      const [isLeased, isAssigned] = [session === node.session, plan.get(host) === node.name];
+      const [isLeasedHere, isAssignedHere] = [session === node.session, assignment.get(host) === node.name];
       if (held !== undefined) {
         // The roster was read before this host was acquired, so it says nothing about the current lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;
-        if (!isLeased) held.tenancy.lose();
-        else if (!isAssigned && !held.isLeaving && !this.#isLeaving) {
+        if (!isLeasedHere) held.tenancy.lose();
+        else if (!isAssignedHere && !held.isLeaving && !this.#isLeaving) {
           held.isLeaving = true;
           held.tenancy.drain(HANDOVER_MS);
         }
-      } else if (isAssigned && !this.#isLeaving && !this.#refusals.has(host)) {
+      } else if (isAssignedHere && !this.#isLeaving && !this.#refusals.has(host)) {
         // A released lease is free at once. An expired lease, which still names a session, is free only after the delay above.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
-        if (isLeased || isFree) this.#acquire(host);
-      } else if (isLeased) void this.#release(host);
+        if (isLeasedHere || isFree) this.#acquire(host);
+      } else if (isLeasedHere) void this.#release(host);
       this.#expireRefusal(host, owner);
     }
-    this.#reportUnplaced(roster, plan);
+    this.#reportUnplaced(roster, assignment);
   }
 
   loseAll(): void {
@@ -169,7 +169,7 @@ export class PartitionHolder {
   }
 
   #acquire(host: string): void {
-    const tenancy = new Tenancy(this.#hosts.get(host)!, this.#shared);
+    const tenancy = new Tenancy(this.#hosts.get(host)!, this.#tenancyOptions);
     const done = tenancy.ended.then(async (ending) => {
       this.#recordEnding(host, ending);
       // Release the lease, unless this node never got it (`missed`) or lost it unintentionally (`lost`). A lost lease is left in
@@ -206,11 +206,11 @@ export class PartitionHolder {
     if (performance.now() - refusal.at >= periods * this.#options.fleet.leaseMs) this.#refusals.delete(host);
   }
 
-  #reportUnplaced(roster: Roster, plan: ReadonlyMap<string, string | null>): void {
+  #reportUnplaced(roster: Roster, assignment: ReadonlyMap<string, string | null>): void {
     const before = this.#unplaced;
     this.#unplaced = new Map();
     for (const { host, node } of roster.owners) {
-      const why = node === null && plan.get(host) === null && !this.#isLeaving ? describeHostRefusals(roster, host) : null;
+      const why = node === null && assignment.get(host) === null && !this.#isLeaving ? describeHostRefusals(roster, host) : null;
       if (why === null) continue;
       const detail = `no node can hold the partition ${host}, so its messages wait (${why})`;
       this.#unplaced.set(host, detail);

@@ -93,7 +93,7 @@ export class Tenancy {
       const acquired = await this.#options.leases.acquire(name).catch(() => null); // the heartbeat reports database failures
       if (acquired === null || this.#lost.signal.aborted) return { kind: 'missed' };
       this.acquiredAt = performance.now();
-      held = await this.#host.open(this.#lease(acquired));
+      held = await this.#host.open(this.#createHostLease(acquired));
       this.#isOpen = true;
       if (!this.#lost.signal.aborted) this.#options.onOpened(name);
       this.#opening.resolve(held);
@@ -112,11 +112,12 @@ export class Tenancy {
    * Builds the `HostLease` through which the open host uses its lease. Its `isolate` runs a handler that is suspected of crashing
    * the process. It sets a flag on the lease meanwhile, so that after a crash the next owner knows which host was responsible.
    */
-  #lease(previousOwner: PreviousOwnerState): HostLease {
+  #createHostLease(previousOwner: PreviousOwnerState): HostLease {
     const options = this.#options;
     const { database, fleet, leases } = options;
     const [{ name }, lost] = [this.#host, this.#lost.signal];
-    const mark = (isIsolating: boolean): Promise<void> => retryDuringOutage(() => leases.setIsolating(name, isIsolating), lost);
+    const setIsolating = (isIsolating: boolean): Promise<void> =>
+      retryDuringOutage(() => leases.setIsolating(name, isIsolating), lost);
     return {
       backend: {
         ...postgresBackend({
@@ -140,11 +141,11 @@ export class Tenancy {
       isolate: (run) =>
         options.inTurn(async () => {
           lost.throwIfAborted();
-          await mark(true);
+          await setIsolating(true);
           try {
             return await unlessAborted(run(), lost); // a handler that ignores its abort signal must not keep the mutex
           } finally {
-            await mark(false).catch(() => {}); // fails only if the lease is lost
+            await setIsolating(false).catch(() => {}); // fails only if the lease is lost
           }
         }),
       failed: (error) => this.lose(options.hasLease() ? { kind: 'failed', error } : { kind: 'lost' }),

@@ -33,29 +33,29 @@ import { askOpenPartition, askOwnNode, finishErasures, userFields, userMethods }
 import type { Holders } from '../users/types.ts';
 
 export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
-  const { definition, how, telemetry, stopping, onFailed } = context;
-  const [{ name }, { home }] = [definition, how];
-  refuseClusterUse(name, home, how);
+  const { definition, how: openOptions, telemetry, stopping, onFailed } = context;
+  const [{ name }, { home }] = [definition, openOptions];
+  refuseClusterUse(name, home, openOptions);
   // Fail early if the fleet is already running. Opening the flow's store would fail too, but only after a wait for the memory's
   // store.
-  const other = await findFleet(home, name, 0).catch(() => null);
-  if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
+  const runningFleet = await findFleet(home, name, 0).catch(() => null);
+  if (runningFleet !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${runningFleet.pid}`);
 
   const directory = partitionDirectory(home, name, 0);
-  setUpEncryption(definition, home, how.security?.keySource);
+  setUpEncryption(definition, home, openOptions.security?.keySource);
   if (hasPlainText(directory))
-    for (const left of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
-      process.emitWarning(`the fleet ${name} is encrypted, but ${left}`, 'SkeinWarning');
+    for (const leftover of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
+      process.emitWarning(`the fleet ${name} is encrypted, but ${leftover}`, 'SkeinWarning');
   const host = new FleetHost(name, definition.outputs, stopping);
   const memory = new FleetMemory(home, name, limitedMemoryOptions(definition, host.client));
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
   let opened: Flow | null = null;
   let stopIndexing: (() => Promise<void>) | null = null;
   return {
-    mesh: { calls: host.client, clock: how.clock },
+    mesh: { calls: host.client, clock: openOptions.clock },
     async start(mesh) {
       const flags = hostFlags(host.flow);
-      const queued = fileBacklog(home, name);
+      const backlogFile = fileBacklog(home, name);
       const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
       // Everything that may hold an end user's data, for erasure and export.
       const holders = async (): Promise<Holders> => ({
@@ -66,7 +66,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
             ask: (task) => askOwnNode({ home, fleet: name, shard, directory, memories: [memory] }, task),
           },
         ],
-        backlogs: [queued],
+        backlogs: [backlogFile],
         fields: userFields(definition),
         isCluster: false,
       });
@@ -74,7 +74,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       // The backlog has the messages that clients queued while the fleet was down.
       const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
         serveBacklog(definition, {
-          backlog: queued,
+          backlog: backlogFile,
           flow,
           access: localMessageAccess(client, () => flow.approvals()),
           submit: (input) => client.submit(input),
@@ -91,7 +91,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const flow = await host.open(
         { ...options, home, onFailed },
         { ...internals, telemetry, commands: () => ({ fleet: (request) => server.answer(request) }) },
-        how.onEvent,
+        openOptions.onEvent,
       );
       opened = flow;
       stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
@@ -153,9 +153,9 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
  * Throws if cluster options are given without `store`, or if the state directory belongs to a cluster node. A forgotten `store`
  * must not start a second, empty fleet beside the cluster.
  */
-function refuseClusterUse(name: string, home: string, how: OpenFleetOptions): void {
-  const { keySource: _, ...security } = how.security ?? {};
-  const given: Readonly<Record<string, unknown>> = { ...how, security: Object.keys(security)[0] };
+function refuseClusterUse(name: string, home: string, openOptions: OpenFleetOptions): void {
+  const { keySource: _, ...security } = openOptions.security ?? {};
+  const given: Readonly<Record<string, unknown>> = { ...openOptions, security: Object.keys(security)[0] };
   const option = Object.keys(CLUSTER_RULES).find((key) => given[key] !== undefined);
   if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
   const record = recordPath(home, name);

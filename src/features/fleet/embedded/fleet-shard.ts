@@ -52,10 +52,14 @@ export class FleetShard implements RemoteCalls {
   async serveOffers(): Promise<void> {
     if (this.#definition.offers.length === 0) return;
     const { name } = this.#definition;
-    const own = [hostId('flow', partitionHost(name, 0)), hostId(MEMORY_REALM, memoryHost(name)), hostId(OPERATION_REALM, name)];
+    const ownHostIds = [
+      hostId('flow', partitionHost(name, 0)),
+      hostId(MEMORY_REALM, memoryHost(name)),
+      hostId(OPERATION_REALM, name),
+    ];
     // The shard is needed if the directory has any host besides those in `ownHostIds`. That includes the fleet's shard from an
     // earlier start, which may have open requests.
-    const isNeeded = (): boolean => namesIn(join(this.#home, 'hosts')).some((id) => !own.includes(id));
+    const isNeeded = (): boolean => namesIn(join(this.#home, 'hosts')).some((id) => !ownHostIds.includes(id));
     if (isNeeded()) await this.open();
     else void this.#openWhen(isNeeded);
   }

@@ -101,11 +101,11 @@ class RemoteAgent {
    */
   async ask(prompt: unknown, round: number): Promise<Content | null> {
     const { signal, runtime } = this.#ctx;
-    let fresh: Task | null = null;
+    let newTask: Task | null = null;
     const sent = await this.#ctx.step('a2a', async (): Promise<Sent> => {
       const reply = await this.#send(prompt, round);
       if ('messageId' in reply) return extractContent(reply.parts);
-      fresh = reply;
+      newTask = reply;
       return { taskId: reply.id };
     });
     if (!('taskId' in sent)) return sent;
@@ -120,7 +120,7 @@ class RemoteAgent {
     if (signal.aborted) cancel();
     else signal.addEventListener('abort', cancel, { once: true });
     try {
-      return await this.#follow(sent.taskId, fresh);
+      return await this.#follow(sent.taskId, newTask);
     } finally {
       signal.removeEventListener('abort', cancel);
     }
@@ -150,7 +150,7 @@ class RemoteAgent {
    * Polls a task until it ends. `newTask` is the task if this attempt has just created it, and null if it is from an earlier
    * attempt.
    */
-  async #follow(id: string, fresh: Task | null): Promise<Content | null> {
+  async #follow(id: string, newTask: Task | null): Promise<Content | null> {
     const { TaskState, taskStateToJSON } = this.#sdk;
     const { signal } = this.#ctx;
     const isRunning = (task: Task | null): boolean =>
@@ -159,8 +159,8 @@ class RemoteAgent {
       // If the remote agent is a Skein fleet (`skein a2a`), this state means that an approval is pending. The task continues by
       // itself once a person has decided.
       (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED && Array.isArray(task.metadata?.['approvals']));
-    let task = fresh ?? (await this.#read(id));
-    if (fresh === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
+    let task = newTask ?? (await this.#read(id));
+    if (newTask === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
     for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5))
       // oxlint-disable-next-line no-await-in-loop -- polling
       task = await sleep(ms, undefined, { signal }).then(() => this.#read(id));
@@ -199,11 +199,11 @@ async function loadSdk(): Promise<Sdk> {
  * Reads the agent card and creates a client, which sends `extraHeaders` with every request. Version 0.3 of the protocol is
  * understood too.
  */
-function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal): Promise<Client> {
+function connect(sdk: Sdk, base: URL, extraHeaders: Headers, attemptSignal: AbortSignal): Promise<Client> {
   const fetchImpl: typeof fetch = async (input, init = {}) => {
     const url = new URL(input instanceof Request ? input.url : input);
     const headers = new Headers(init.headers);
-    for (const [name, value] of own) headers.set(name, value);
+    for (const [name, value] of extraHeaders) headers.set(name, value);
     const signal = init.signal ?? attemptSignal;
     const answered = await request(url, { ...init, headers, signal });
     const { response, body } = answered;

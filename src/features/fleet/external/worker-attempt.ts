@@ -40,15 +40,15 @@ export class WorkerAttempt {
   readonly #unanswered = new Set<unknown>();
   /** The errors that requests were answered with, by request number. */
   readonly #errors = new Map<unknown, unknown>();
-  #end: { readonly result: unknown } | { readonly error: unknown } | null = null;
+  #outcome: { readonly result: unknown } | { readonly error: unknown } | null = null;
   #wake: (() => void) | null = null;
   /**
    * Whether the worker has declared itself concurrent. Such a worker sends `idle` once all its branches are blocked on replies.
    */
   #isConcurrent = false;
-  #replies = 0;
+  #repliesSent = 0;
   /** Allows the attempt to be suspended again. Null unless `#preventSuspension` is in effect. */
-  #release: (() => void) | null = null;
+  #allowSuspension: (() => void) | null = null;
 
   constructor(label: string, ctx: AgentContext, calls: readonly Contract[], send: Send) {
     this.#label = label;
@@ -80,7 +80,7 @@ export class WorkerAttempt {
       state,
       data,
     });
-    while (this.#end === null) {
+    while (this.#outcome === null) {
       const line = this.#inbox.shift();
       let pause: Promise<void> | undefined;
       if (line === undefined) pause = new Promise((resolve) => (this.#wake = resolve));
@@ -88,12 +88,12 @@ export class WorkerAttempt {
       // oxlint-disable-next-line no-await-in-loop -- lines take effect in order
       if (pause !== undefined) await pause;
     }
-    if ('error' in this.#end) throw this.#end.error;
-    return this.#end.result;
+    if ('error' in this.#outcome) throw this.#outcome.error;
+    return this.#outcome.result;
   }
 
   receive(line: Line): void {
-    if (this.#end === null) this.#inbox.push(line);
+    if (this.#outcome === null) this.#inbox.push(line);
     else if (ACCEPTED_AFTER_END.has(line.type)) this.#guard(() => this.#apply(line));
     this.#wake?.();
   }
@@ -105,9 +105,9 @@ export class WorkerAttempt {
   }
 
   #finish(end: { readonly result: unknown } | { readonly error: unknown }): void {
-    this.#end ??= end;
+    this.#outcome ??= end;
     for (const line of this.#inbox.splice(0)) this.receive(line);
-    this.#release?.();
+    this.#allowSuspension?.();
     this.#wake?.();
   }
 
@@ -135,8 +135,8 @@ export class WorkerAttempt {
     else if (type === 'step-done') this.#steps.end(line).outcome.resolve(line['value'] ?? null);
     else if (type === 'step-error') this.#steps.end(line).outcome.reject(reportedError(this.#label, line));
     else if (type === 'concurrent') this.#isConcurrent = true;
-    else if (type === 'flush') for (const one of this.#unflushed.splice(0)) this.#answer(one);
-    else if (type === 'idle') this.#noteIdle(line['replies']);
+    else if (type === 'flush') for (const one of this.#unflushed.splice(0)) this.#startRequest(one);
+    else if (type === 'idle') this.#handleIdle(line['replies']);
     else return false;
     return true;
   }
@@ -163,24 +163,24 @@ export class WorkerAttempt {
       throw new NonRetryableError(`${this.#label} has more than ${REQUESTS_MAX} unanswered requests for one message`);
     this.#preventSuspension();
     if (line['sequential'] === true && this.#isConcurrent) this.#unflushed.push(line);
-    else if (line['sequential'] === true) this.#answer(line);
+    else if (line['sequential'] === true) this.#startRequest(line);
     else
       return new Promise((resolve) => {
         // The engine matches only the first operation in a turn of the event loop by name, so each request of a concurrent worker
         // gets its own turn.
         (this.#isConcurrent ? setImmediate : queueMicrotask)(() => {
-          if (this.#end === null) this.#guard(() => this.#answer(line));
+          if (this.#outcome === null) this.#guard(() => this.#startRequest(line));
           resolve();
         });
       });
     return undefined;
   }
 
-  #answer(line: Line): void {
+  #startRequest(line: Line): void {
     const { request } = line;
     const reply = (fields: object): void => {
       this.#unanswered.delete(request);
-      this.#replies += 1;
+      this.#repliesSent += 1;
       this.#preventSuspension();
       this.#send('reply', { request, ...fields });
     };
@@ -199,17 +199,17 @@ export class WorkerAttempt {
    * soon as one branch of the worker waits, even though another branch's next request is still in transit.
    */
   #preventSuspension(): void {
-    if (this.#isConcurrent && this.#release === null && this.#end === null)
-      void this.#ctx.busy(new Promise<void>((resolve) => (this.#release = resolve)));
+    if (this.#isConcurrent && this.#allowSuspension === null && this.#outcome === null)
+      void this.#ctx.busy(new Promise<void>((resolve) => (this.#allowSuspension = resolve)));
   }
 
   /**
    * Handles `idle` by allowing suspension again. `replies` is the number of replies that the worker had received. If more have
    * been sent, the worker is about to continue, and the line is ignored.
    */
-  #noteIdle(replies: unknown): void {
-    if (replies !== this.#replies) return;
-    this.#release?.();
-    this.#release = null;
+  #handleIdle(replies: unknown): void {
+    if (replies !== this.#repliesSent) return;
+    this.#allowSuspension?.();
+    this.#allowSuspension = null;
   }
 }

@@ -34,7 +34,7 @@ export class WorkerProcess {
   /** Attempts that have ended, but have a timed-out step that is still running in the worker and may yet report its cost. */
   readonly #lingering = new Map<string, WorkerAttempt>();
   readonly #framer = new LineFramer(LINE_BYTES_MAX);
-  #count = 0;
+  #lastAttemptId = 0;
   /** Why the process was killed, or null if it was not. */
   #violation: string | null = null;
   #stopsWhenIdle = false;
@@ -51,7 +51,7 @@ export class WorkerProcess {
   }
 
   async handle(data: unknown, ctx: AgentContext): Promise<unknown> {
-    const id = String(++this.#count);
+    const id = String(++this.#lastAttemptId);
     const send = (type: string, fields: object): void => {
       if (this.#attempts.has(id)) this.#program.write(`${JSON.stringify({ type, id, ...fields })}\n`);
     };
@@ -101,7 +101,7 @@ export class WorkerProcess {
 
   #route(text: string): void {
     const line = parseLine(text);
-    if (line === null || !(Number(line.id) >= 1 && Number(line.id) <= this.#count))
+    if (line === null || !(Number(line.id) >= 1 && Number(line.id) <= this.#lastAttemptId))
       return this.#kill(
         `its standard output must be JSON lines with a "type" and the "id" of a message, but it wrote: ${excerpt(text)}`,
       );

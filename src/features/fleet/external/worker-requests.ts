@@ -23,20 +23,20 @@ export function requestTable(
   const callee = ({ contract }: Line): Contract =>
     requireContract(calls, contract, `${label} called`, 'the option "calls" of worker()');
   const callbacks = new WorkerCallbacks(label, ctx);
-  let published = 0;
+  let publishCount = 0;
   // Builds the handler of a request that publishes a value while the message runs: a stream chunk, a status or attributes. A
   // value that is published inside a step is attributed to that step.
   const publish =
     (act: (value: never) => unknown): StartRequest =>
     (line) => {
-      const run = steps.find(line);
+      const stepRun = steps.find(line);
       const apply = (): Promise<unknown> => Promise.resolve(act((line['value'] ?? null) as never));
-      if (run === undefined) return Promise.resolve(); // the step that published it has ended, so drop the value
-      if (run !== null) return run.within(apply);
+      if (stepRun === undefined) return Promise.resolve(); // the step that published it has ended, so drop the value
+      if (stepRun !== null) return stepRun.within(apply);
       // To avoid publishing a value twice, a replay identifies it by the last result that the handler had received before it.
       // That is reliable only if the worker had no other request open (`alone`). Otherwise the value is published in a step of
       // its own.
-      return line['alone'] === true ? apply() : ctx.step(`${line.type} ${++published}`, apply);
+      return line['alone'] === true ? apply() : ctx.step(`${line.type} ${++publishCount}`, apply);
     };
   const table: Record<string, StartRequest> = {
     step: (line) => steps.start(line),

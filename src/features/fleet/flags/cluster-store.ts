@@ -11,14 +11,14 @@ import type { FlagSettings, FlagStore } from './store.ts';
 
 export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore {
   // The first partition is never placed in a region, so it is in the main database.
-  const first = {
+  const mainDatabaseLink = {
     database: node.database,
     fleet: node.fleet,
     cipher: () => node.cipher(),
     stores: () => Promise.resolve({ databases: [node.database], unreached: [] }),
   };
   const query = async (): Promise<FlagSettings> => {
-    const [partition] = await retryDuringOutage(() => readPartitions(first, FLAG_ACTOR, [FLAG_TABLE], 1), link.closed);
+    const [partition] = await retryDuringOutage(() => readPartitions(mainDatabaseLink, FLAG_ACTOR, [FLAG_TABLE], 1), link.closed);
     return new Map(partition?.records.map(({ key, value }) => [key, value as FlagSetting]));
   };
   return { read: coalesce(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };

@@ -172,9 +172,9 @@ export class Timeline {
     progress.costs.clear();
     if (fact.kind === 'activity.intent') {
       const name = `attempt ${String(fact.body['attempt'])}`;
-      const shown = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
-      progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: shown, ...splitItemKey(item), status: 'running' });
-      if (shown !== name && attempt!.status !== 'failed') progress.attempt.continues = attempt!.continues ?? attempt!.id;
+      const displayName = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
+      progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: displayName, ...splitItemKey(item), status: 'running' });
+      if (displayName !== name && attempt!.status !== 'failed') progress.attempt.continues = attempt!.continues ?? attempt!.id;
       else
         progress.attempt.queuedMs = Math.max(
           0,
@@ -204,7 +204,7 @@ export class Timeline {
     if (report.do === 'note') {
       const { name, tookMs, input, model, at: position } = report;
       if (progress.running.has(position) || progress.attempt?.durationMs != null) return;
-      const about = {
+      const commonFields = {
         id,
         name,
         ...splitItemKey(report.key),
@@ -212,22 +212,22 @@ export class Timeline {
         parent: currentAttemptId(progress),
         at: clampToAttemptStart(progress, at - tookMs),
       };
-      const event = this.#add(fact, { kind: 'step', status: 'running', ...about, ...(model && { model }) });
+      const event = this.#add(fact, { kind: 'step', status: 'running', ...commonFields, ...(model && { model }) });
       if (input !== undefined) event.input = { stored: input, blobs: partition.blobs, isText: true };
       if (progress.costs.has(position)) event.cost = progress.costs.get(position)!;
       return void progress.running.set(position, event);
     }
     const { at: position, outputTokens } = report.do === 'spend' ? report : {};
-    const plus = (before: Cost = { tokens: 0, usd: 0 }): Cost => ({
+    const addSpend = (before: Cost = { tokens: 0, usd: 0 }): Cost => ({
       ...before,
       tokens: before.tokens + (report.spend.tokens ?? 0),
       usd: Math.round((before.usd + (report.spend.usd ?? 0)) * 1e9) / 1e9,
       ...(outputTokens !== undefined && { outputTokens: (before.outputTokens ?? 0) + outputTokens }),
     });
-    this.cost = plus(this.cost);
+    this.cost = addSpend(this.cost);
     for (const event of [progress.attempt, progress.running.get(position ?? -1)])
-      if (event !== undefined) event.cost = plus(event.cost);
-    if (position !== undefined) progress.costs.set(position, plus(progress.costs.get(position)));
+      if (event !== undefined) event.cost = addSpend(event.cost);
+    if (position !== undefined) progress.costs.set(position, addSpend(progress.costs.get(position)));
   }
 
   /**
@@ -281,8 +281,8 @@ export class Timeline {
   #addDecision(fact: EntryFact): void {
     const { body } = fact;
     const text = (field: string): string => (typeof body[field] === 'string' ? body[field] : '');
-    const about = { agent: text('agent') || null, message: text('message') };
-    const item = `${about.agent}/${about.message}`;
+    const commonFields = { agent: text('agent') || null, message: text('message') };
+    const item = `${commonFields.agent}/${commonFields.message}`;
     const attempt = this.#items.get(item)?.attempt;
     const usage = (body['usage'] ?? null) as TimelineEvent['usage'];
     const by = text('by') && `by ${text('by')}`;
@@ -291,7 +291,13 @@ export class Timeline {
       this.ended.delete(item);
       this.#itemProgress(item).readyAt = fact.at;
       this.resumed.add(`own/${text('resumed')}`);
-      this.#addEntry(fact, { kind: 'message', name: text('type'), ...about, status: 'resumed', detail: `from ${text('at')}` });
+      this.#addEntry(fact, {
+        kind: 'message',
+        name: text('type'),
+        ...commonFields,
+        status: 'resumed',
+        detail: `from ${text('at')}`,
+      });
     }
     if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
     // A handler that returned normally still fails if it emitted an invalid message.
@@ -302,25 +308,25 @@ export class Timeline {
       this.#addEntry(fact, {
         kind: 'dead-letter',
         name: text('took'),
-        ...about,
+        ...commonFields,
         status: 'failed',
         detail: text('detail'),
         usage,
       });
     if (isDeadLetter && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
     if (isDeadLetter) this.#gaveUp.add(commitScopedKey(fact, text('took')));
-    const input = 'sent_by' in body ? this.#events.find(({ id }) => id === about.message) : undefined;
+    const input = 'sent_by' in body ? this.#events.find(({ id }) => id === commonFields.message) : undefined;
     if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
-    if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...about, status: 'cancelled', detail: by });
+    if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...commonFields, status: 'cancelled', detail: by });
     if ('discarded' in body)
-      this.#addEntry(fact, { kind: 'signal', name: '', ...about, status: 'discarded', detail: text('discarded') });
+      this.#addEntry(fact, { kind: 'signal', name: '', ...commonFields, status: 'discarded', detail: text('discarded') });
     if ('signal' in body) {
       const sent = this.#facts.envelopes.get(fact.causation ?? '')?.data as { readonly data: Json } | undefined;
       const value = sent === undefined ? null : { stored: sent.data, blobs: fact.partition.blobs };
-      this.#addEntry(fact, { kind: 'signal', name: text('signal'), ...about, status: 'received', detail: by, value });
+      this.#addEntry(fact, { kind: 'signal', name: text('signal'), ...commonFields, status: 'received', detail: by, value });
     }
     if (!('approval_id' in body)) return;
-    const approval = { kind: 'approval', name: text('approval_id'), ...about } as const;
+    const approval = { kind: 'approval', name: text('approval_id'), ...commonFields } as const;
     if ('requested' in body)
       return void this.#approvals.set(
         approval.name,
@@ -336,16 +342,16 @@ export class Timeline {
   #addLetter(fact: EntryFact): void {
     const { letter, done, by, detail, type } = fact.body as Readonly<Record<string, string | undefined>>;
     if (!this.#facts.letters.has(letter!)) return;
-    const about = {
+    const commonFields = {
       kind: 'dead-letter',
       agent: null,
       message: letter!.slice(-32),
       parent: this.#facts.resumedMessages.get(letter!) ?? null,
     } as const;
-    if (done !== undefined) this.#addEntry(fact, { ...about, name: letter!, status: done, detail: `by ${by}` });
+    if (done !== undefined) this.#addEntry(fact, { ...commonFields, name: letter!, status: done, detail: `by ${by}` });
     // If an agent failed on the message for good, `#addDecision` has already added the dead letter's event.
     else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? '')))
-      this.#addEntry(fact, { ...about, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
+      this.#addEntry(fact, { ...commonFields, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
   }
 }
 

@@ -101,15 +101,15 @@ export class Facts {
   /** Collects the facts about `subject`: a message id, an id that the sender chose, a correlation id or an idempotency key. */
   async follow(subject: string, agents: readonly string[]): Promise<void> {
     await this.#findCorrelations(subject, agents);
-    const take = (partition: PartitionReader, page: MentionsPage): void => this.#add(partition, page);
+    const onPage = (partition: PartitionReader, page: MentionsPage): void => this.#add(partition, page);
     // The first lookup finds the messages. Steps are indexed by their message, so the later rounds look up every message that was
     // found, including the input.
-    await this.#lookUp([...this.correlations], take);
-    for (const asked = new Set<string>(); this.isComplete;) {
-      const keys = [...new Set([...this.ids, ...this.#extraKeys])].filter((key) => !asked.has(key));
+    await this.#lookUp([...this.correlations], onPage);
+    for (const searchedKeys = new Set<string>(); this.isComplete;) {
+      const keys = [...new Set([...this.ids, ...this.#extraKeys])].filter((key) => !searchedKeys.has(key));
       if (keys.length === 0) return;
-      for (const key of keys) asked.add(key);
-      await this.#lookUp(keys, take);
+      for (const key of keys) searchedKeys.add(key);
+      await this.#lookUp(keys, onPage);
     }
   }
 
@@ -133,10 +133,10 @@ export class Facts {
     this.ids.add(subject);
   }
 
-  async #lookUp(keys: readonly string[], take: (partition: PartitionReader, page: MentionsPage) => void): Promise<void> {
+  async #lookUp(keys: readonly string[], onPage: (partition: PartitionReader, page: MentionsPage) => void): Promise<void> {
     const search = async (partition: PartitionReader, cursor: string | null): Promise<void> => {
       const page = await fromHistory<MentionsPage>((done) => partition.history.mentions(keys, cursor, done));
-      take(partition, page);
+      onPage(partition, page);
       if (this.entries.size + this.steps.size + this.messages.size > FACTS_MAX || this.#chars > CHARS_MAX)
         this.isComplete = false;
       if (page.cursor !== null && this.isComplete) return search(partition, page.cursor);
@@ -148,18 +148,18 @@ export class Facts {
   #add(partition: PartitionReader, { inputs, entries }: MentionsPage): void {
     for (const entry of entries) this.#addEntry(partition, entry);
     const commits = new Set<string>();
-    for (const placed of inputs) {
-      const { input, incarnation, commit, at } = placed;
+    for (const journalInput of inputs) {
+      const { input, incarnation, commit, at } = journalInput;
       const place = { partition, incarnation, commit, at };
-      if (input.kind === 'activity') this.#keep(this.outcomes, commitScopedKey(place, input.key), input.outcome);
+      if (input.kind === 'activity') this.#storeCounted(this.outcomes, commitScopedKey(place, input.key), input.outcome);
       if (input.kind === 'message' && [this.correlations, this.#extraKeys].some((set) => set.has(input.envelope.correlation)))
-        this.#keep(this.envelopes, input.envelope.id, input.envelope);
-      if (commits.size < commits.add(commitScopedKey(place, '')).size) this.#addWrites(place, placed);
-      this.#addReports(place, placed);
+        this.#storeCounted(this.envelopes, input.envelope.id, input.envelope);
+      if (commits.size < commits.add(commitScopedKey(place, '')).size) this.#addWrites(place, journalInput);
+      this.#addReports(place, journalInput);
     }
   }
 
-  #atCommit(place: CommitPosition): CommitPosition {
+  #withCommitTime(place: CommitPosition): CommitPosition {
     const name = commitScopedKey(place, '');
     if (!this.#times.has(name)) this.#times.set(name, place.at);
     return { ...place, at: this.#times.get(name)! };
@@ -176,7 +176,7 @@ export class Facts {
       if (report.do !== 'note' && report.do !== 'spend' && report.do !== 'checkpoint') continue;
       const id = commitScopedKey(place, `${input.kind === 'message' ? input.envelope.id : number}.${index}`);
       if (!this.reports.has(id)) this.#chars += JSON.stringify(report).length;
-      this.reports.set(id, { ...this.#atCommit(place), id, report });
+      this.reports.set(id, { ...this.#withCommitTime(place), id, report });
     }
   }
 
@@ -187,7 +187,7 @@ export class Facts {
   }
 
   /** Stores a value, and counts its size towards `CHARS_MAX`. */
-  #keep<T>(map: Map<string, T>, key: string, value: T): void {
+  #storeCounted<T>(map: Map<string, T>, key: string, value: T): void {
     if (!map.has(key)) this.#chars += JSON.stringify(value).length;
     map.set(key, value);
   }
@@ -204,8 +204,8 @@ export class Facts {
   }
 
   /** Picks the relevant writes out of a commit, which also contains the writes of other messages. */
-  #addWrites(place: CommitPosition, placed: PlacedInput): void {
-    for (const { room, table, key, value } of commitWrites(placed)) {
+  #addWrites(place: CommitPosition, journalInput: PlacedInput): void {
+    for (const { room, table, key, value } of commitWrites(journalInput)) {
       if (value === null) continue;
       const read = (): unknown => JSON.parse(place.partition.decrypt(value));
       if (room === HOST_ACTOR && table === DEAD_TABLE) this.#addLetter(place, read() as DeadLetter);
@@ -213,7 +213,12 @@ export class Facts {
       if (table === flow.STEP_TABLE) {
         const [item, index] = flow.parseStepKey(key);
         if (!this.ids.has(item.slice(-32)) || this.steps.has(commitScopedKey(place, key))) continue;
-        this.steps.set(commitScopedKey(place, key), { ...this.#atCommit(place), item, index, step: read() as flow.StepEntry });
+        this.steps.set(commitScopedKey(place, key), {
+          ...this.#withCommitTime(place),
+          item,
+          index,
+          step: read() as flow.StepEntry,
+        });
         this.#chars += value.length;
       } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
       else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32)))

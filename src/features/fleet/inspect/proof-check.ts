@@ -53,19 +53,23 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
     requireValid(proof?.schema === MESSAGE_PROOF, `it is not a document of the schema ${MESSAGE_PROOF}`);
     const keys = readKeys(trusted ?? proof.keys.join('\n'));
     const signers = new Set<string>();
-    const open = (entry: EntryProof): OpenedEntry => openEntry(entry, keys, signers);
+    const verify = (entry: EntryProof): VerifiedEntry => verifyEntry(entry, keys, signers);
     const records: SignedRecord[] = [];
     const facts = [
       ...proof.commits.flatMap(({ entry, parts }) => {
-        const opened = open(entry);
-        const found = verifyCommitParts(opened, parts, proof.blobs);
-        const by = { host: opened.header.id.slice(0, 12), signer: opened.signer, shard: verifiedShardName(proof, opened.signer) };
-        for (const { kind, ...fact } of found) records.push({ ...by, ...fact, table: kind });
+        const verified = verify(entry);
+        const found = verifyCommitParts(verified, parts, proof.blobs);
+        const origin = {
+          host: verified.header.id.slice(0, 12),
+          signer: verified.signer,
+          shard: verifiedShardName(proof, verified.signer),
+        };
+        for (const { kind, ...fact } of found) records.push({ ...origin, ...fact, table: kind });
         return found;
       }),
-      ...proof.entries.map(open).map(({ header: { time, kind }, body }) => ({ time, kind, key: null, value: body })),
+      ...proof.entries.map(verify).map(({ header: { time, kind }, body }) => ({ time, kind, key: null, value: body })),
     ];
-    const reports = (proof.reports ?? []).map((report) => openReport(report, keys));
+    const reports = (proof.reports ?? []).map((report) => verifyReport(report, keys));
     const reported = reports.flatMap((messages) => messages ?? []);
     const untrustedReports = reports.filter((messages) => messages === null).length;
     for (const { signedBy } of reported) signers.add(signedBy);
@@ -105,7 +109,7 @@ function verifiedShardName({ shard }: MessageProof, signer: string): string | nu
  * Verifies a sector's report and returns its messages, or null if its key is not trusted. Keys are compared by their bytes,
  * because a node's single key is listed under the name of each ledger that the node has signed.
  */
-function openReport({ text, key, signature }: SignedReport, keys: readonly NoteKey[]): SentMessage[] | null {
+function verifyReport({ text, key, signature }: SignedReport, keys: readonly NoteKey[]): SentMessage[] | null {
   const [claimed] = readKeys(key);
   const isSigned =
     claimed !== undefined && verifySignature(claimed.publicKey, signedBytes(text), Buffer.from(signature, 'base64'));
@@ -115,26 +119,26 @@ function openReport({ text, key, signature }: SignedReport, keys: readonly NoteK
   return trusted === undefined ? null : reportedMessages(JSON.parse(text) as SectorReport, noteKey(trusted, sha256));
 }
 
-interface OpenedEntry {
+interface VerifiedEntry {
   readonly header: LedgerHeader;
   readonly signer: string;
   readonly body: Json;
 }
 
 /** Verifies that an entry is in a ledger whose checkpoint one of `keys` has signed, and adds that key to `signers`. */
-function openEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<string>): OpenedEntry {
+function verifyEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<string>): VerifiedEntry {
   const bytes = (text: string): Buffer => Buffer.from(text, 'hex');
   const [{ index }, header] = [proof, decodeLedgerHeader(bytes(proof.header))];
   requireValid(header?.index === index, `entry ${index} has the header of another`);
   const bodyHash = bytes(proof.bodyHash);
   requireValid(proof.body === null || equalBytes(sha256(bytes(proof.body)), bodyHash), `the body of entry ${index} was changed`);
-  const opened = openNote(proof.checkpoint ?? '', keys, verifySignature, sha256);
-  if (!opened.ok) throw new InvalidProofError(`the checkpoint of entry ${index}: ${opened.detail}`);
-  const { size, root, origin } = opened.checkpoint;
+  const verified = openNote(proof.checkpoint ?? '', keys, verifySignature, sha256);
+  if (!verified.ok) throw new InvalidProofError(`the checkpoint of entry ${index}: ${verified.detail}`);
+  const { size, root, origin } = verified.checkpoint;
   const leaf = ledgerLeafFromHash(bytes(proof.header), bodyHash, sha256);
   const isIncluded = checkInclusion({ index, size, root, leaf, path: proof.path.map(bytes) }, sha256).ok;
   requireValid(isIncluded && origin === proof.origin, `entry ${index} is not in the signed ledger`);
-  const signer = noteKey(opened.key, sha256);
+  const signer = noteKey(verified.key, sha256);
   signers.add(signer);
   return { header, signer, body: proof.body === null ? '(erased)' : parseEntryBody(bytes(proof.body)) };
 }
@@ -152,7 +156,7 @@ function parseEntryBody(bytes: Buffer): Json {
  * `[salt, text]`, and a hidden part is its hash.
  */
 function verifyCommitParts(
-  { header: { index, kind, time }, body }: OpenedEntry,
+  { header: { index, kind, time }, body }: VerifiedEntry,
   parts: MessageProof['commits'][number]['parts'],
   blobs: MessageProof['blobs'],
 ): ProvedFact[] {

@@ -19,22 +19,22 @@ export interface AgentState {
 export async function listStates({ partitions }: FleetSource, agent: string, key?: string): Promise<AgentState[]> {
   const prefix = key === undefined ? `${agent}/` : statePrefix(stateOwner(agent, canonicalJson(key)).owner);
   const found = partitions.map(async (partition) => {
-    const owners = new Map<string, StatePart[]>();
+    const partsByKey = new Map<string, StatePart[]>();
     for (let after: string | undefined = prefix; after !== undefined;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const records = await partition.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix, after, limit: PAGE });
       const page = Map.groupBy(records, (record) => record.key.slice(agent.length + 1, record.key.lastIndexOf('\n')));
       // A state can span several records, which must all come from one read to be consistent. The last state of a full page may
       // be incomplete, so it is read again with the next page.
-      const whole = [...page].slice(0, records.length === PAGE ? -1 : undefined);
-      for (const [encodedKey, parts] of whole)
-        owners.set(
+      const completeStates = [...page].slice(0, records.length === PAGE ? -1 : undefined);
+      for (const [encodedKey, parts] of completeStates)
+        partsByKey.set(
           encodedKey,
           parts.map(({ value }) => value as StatePart),
         );
-      after = records.length === PAGE ? whole.at(-1)![1].at(-1)!.key : undefined;
+      after = records.length === PAGE ? completeStates.at(-1)![1].at(-1)!.key : undefined;
     }
-    return Array.from(owners, ([encodedKey, parts]): AgentState => ({
+    return Array.from(partsByKey, ([encodedKey, parts]): AgentState => ({
       key: key ?? (encodedKey === '' || encodedKey.startsWith('#') ? null : (JSON.parse(encodedKey) as Json)),
       version: sha256Hex(JSON.stringify([agent, encodedKey, parts])),
       load: async () => decodeValue(JSON.parse((await readState(partition.blobs, parts, `a state of ${agent}`)).text!) as Json),

@@ -129,11 +129,11 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
   // A message that has not ended but has no stored item still counts as running. It may be in transit between two partitions, or
   // have advanced since the history was read.
-  const isMoving = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
+  const isInProgress = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
   // The input has failed if a dead letter remains, or if one was removed without being resumed or sent again.
   const hasFailed =
     [...facts.letters.keys()].some((key) => !resumed.has(key) && !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;
-  const final = isMoving ? 'running' : hasFailed ? 'failed' : isCancelled ? 'cancelled' : 'completed';
+  const fallbackState = isInProgress ? 'running' : hasFailed ? 'failed' : isCancelled ? 'cancelled' : 'completed';
   const correlation = input ?? [...facts.correlations][0]!;
   const key = facts.envelopes.get(correlation)?.idempotencyKey ?? correlation;
   const traced = [...facts.entries.values()].find(({ body }) => 'trace_id' in body && facts.ids.has(String(body['message'])));
@@ -142,7 +142,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     type: facts.messages.get(correlation)?.message.type ?? null,
     idempotencyKey: key === correlation ? null : key,
     traceId: traced === undefined ? null : String(traced.body['trace_id']),
-    state: OPEN_STATES.find((state) => open.some((row) => row.state === state)) ?? final,
+    state: OPEN_STATES.find((state) => open.some((row) => row.state === state)) ?? fallbackState,
     awaited: [...new Set(events.flatMap(({ kind, status, name }) => (kind === 'signal' && status === 'waiting' ? [name] : [])))],
     deadLetters,
     ...messageLabels(facts, facts.messages.has(subject) ? subject : correlation, outline),

@@ -83,13 +83,13 @@ class WaitReader {
   /** Returns every reason why the item is not making progress. */
   async causes(item: OpenItem): Promise<Cause[]> {
     const { running, wait } = item.record;
-    const outages = this.#outages(item);
-    if (running || wait === 'suspended') return [...outages, ...(await this.#operations(item))];
-    const cause = this.#held(item) ?? (await this.#queued(item));
+    const outages = this.#outageCauses(item);
+    if (running || wait === 'suspended') return [...outages, ...(await this.#operationCauses(item))];
+    const cause = this.#heldBackCause(item) ?? (await this.#queueCause(item));
     return cause.kind === 'queue' && outages.length > 0 ? outages : [...outages, cause];
   }
 
-  #outages({ record: { agent, running }, partition: { ledger } }: OpenItem): Cause[] {
+  #outageCauses({ record: { agent, running }, partition: { ledger } }: OpenItem): Cause[] {
     const { outline, overview, halts } = this.#fleet;
     const own = [`agent/${agent}`, `agent/${outline.name}`, ledger, ...(this.#limits(agent).scopes ?? [])];
     const scopes = new Set(['global', 'host/flow', `host/flow/${outline.name}`, ...own]);
@@ -110,11 +110,11 @@ class WaitReader {
    * The sleeps, signal waits and calls that the item's handler is waiting for. A wait with `isPause` is a step that will run
    * again: at `until` for a retry or, without `until`, once a budget has room.
    */
-  async #operations(item: OpenItem): Promise<Cause[]> {
+  async #operationCauses(item: OpenItem): Promise<Cause[]> {
     const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
     const causes = [...stored.values()].map(({ kind, name, until, isPause, reserve }): Cause => {
       if (isPause === true && until === null)
-        return { ...(this.#budget(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
+        return { ...(this.#budgetCause(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
@@ -132,7 +132,7 @@ class WaitReader {
    * at which the item may start, `delayed.since` is set for a debounced message, and `unlisted` counts failed attempts that
    * `tries` no longer lists.
    */
-  #held(item: OpenItem): Cause | null {
+  #heldBackCause(item: OpenItem): Cause | null {
     const { delayed, deferred, from: until, wait, tries, unlisted = 0 } = item.record;
     if (delayed?.since !== undefined)
       return { kind: 'debounce', until, reason: 'Debounced: a newer message with its key replaces it' };
@@ -152,11 +152,11 @@ class WaitReader {
    * The first limit that keeps the item in the queue. The limits are checked in this order: earlier messages with its ordering
    * key, per-key limits, budgets, the circuit breaker, backpressure, concurrency and the rate limit.
    */
-  async #queued(item: OpenItem): Promise<Cause> {
+  async #queueCause(item: OpenItem): Promise<Cause> {
     const { record, partition } = item;
     const { agent } = record;
     const { order, concurrency, rateLimit } = this.#limits(agent);
-    const others = (await this.#queue(agent)).filter(({ key }) => key !== item.key);
+    const others = (await this.#readQueue(agent)).filter(({ key }) => key !== item.key);
     const sameKey = others.filter(
       (one) => order === 'all' || (record.orderingKey !== undefined && one.record.orderingKey === record.orderingKey),
     );
@@ -165,33 +165,33 @@ class WaitReader {
       const why = order === 'all' ? `, because ${agent} handles all in order` : ' with the same key';
       return { kind: 'key', behind: earlier, reason: `Waits behind ${pluralize(earlier.length, 'earlier message')}${why}` };
     }
-    if (record.permit === 'asked') return this.#keyLimit(item, others);
+    if (record.permit === 'asked') return this.#perKeyLimitCause(item, others);
     // An agent pauses while the queue of an agent that receives its messages (`downstream`) is full.
-    const blocked = this.#budget(item) ?? this.#breaker(item) ?? this.#backpressure(agent);
+    const blocked = this.#budgetCause(item) ?? this.#breakerCause(item) ?? this.#backpressureCause(agent);
     if (blocked !== null) return blocked;
     const running = others.filter((one) => one.record.running);
     const ahead = others.filter(
       (one) => !one.record.running && one.record.wait === undefined && compareQueueOrder(one, item) < 0,
     ).length;
-    const place = ahead === 0 ? '' : `, with ${pluralize(ahead, 'queued message')} ahead`;
+    const aheadNote = ahead === 0 ? '' : `, with ${pluralize(ahead, 'queued message')} ahead`;
     if (running.length >= (concurrency ?? Infinity))
       return {
         kind: 'concurrency',
         behind: running,
-        reason: `Waits for a slot within the concurrency of ${agent}, which is ${concurrency}${place}`,
+        reason: `Waits for a slot within the concurrency of ${agent}, which is ${concurrency}${aheadNote}`,
       };
-    if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${place}` };
+    if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${aheadNote}` };
     // A cluster does not store when the agent last started a message, so assume now.
     const last = (await readTable<{ readonly at: number }>(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
     const until = this.#ifFuture(last + ((ahead + 1) * rateLimit.perMs) / rateLimit.max);
-    return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${place}` };
+    return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${aheadNote}` };
   }
 
   /**
    * Explains a wait for the agent's `perKey` limits, which apply separately to each value (`limitKey`) of a field, by default the
    * user. An item's `permit` is `asked` while it waits for these limits, and `granted` once it has passed them.
    */
-  async #keyLimit({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
+  async #perKeyLimitCause({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
     const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
     const behind = others.filter(({ record }) => record.limitKey === limitKey && record.permit === 'granted');
     if (behind.length >= (concurrency ?? Infinity))
@@ -207,12 +207,12 @@ class WaitReader {
       return found.flatMap((one) => [...one.values()])[0];
     };
     const account = budget && (await read<flow.KeyAccount>(flow.KEY_BUDGET_TABLE));
-    const held = behind.flatMap(({ record }) => record.allowance ?? []);
+    const allowances = behind.flatMap(({ record }) => record.allowance ?? []);
     if (
       budget !== undefined &&
-      flow.computeAllowance(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, held, 1, wanted) === null
+      flow.computeAllowance(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, allowances, 1, wanted) === null
     )
-      return { kind: 'budget', behind, ...this.#renewal(`the budget for each ${key}`, budget) };
+      return { kind: 'budget', behind, ...this.#describeBudgetWait(`the budget for each ${key}`, budget) };
     if (rateLimit === undefined) return { kind: 'queue', reason: `Queued for ${agent}` };
     const next =
       ((await read<number>(flow.KEY_RATE_TABLE)) ?? 0) - ((flow.burstSize(rateLimit) - 1) * rateLimit.perMs) / rateLimit.max;
@@ -223,7 +223,7 @@ class WaitReader {
     };
   }
 
-  #budget({ record: { agent } }: OpenItem, reserve: flow.Spend = {}): Cause | null {
+  #budgetCause({ record: { agent } }: OpenItem, reserve: flow.Spend = {}): Cause | null {
     if (flow.isSystemAgent(agent)) return null;
     const accounts = [
       [agent, this.#status(agent)?.budget],
@@ -231,19 +231,19 @@ class WaitReader {
     ] as const;
     for (const [owner, account] of accounts)
       if (account?.limit != null && !flow.canAfford(account, reserve))
-        return { kind: 'budget', ...this.#renewal(`the budget of ${owner}`, account.limit) };
+        return { kind: 'budget', ...this.#describeBudgetWait(`the budget of ${owner}`, account.limit) };
     return null;
   }
 
   /** Describes the wait for a budget, and when its next window begins. */
-  #renewal(what: string, { usd, tokens, perMs }: flow.Budget): Pick<Wait, 'reason' | 'until'> {
+  #describeBudgetWait(what: string, { usd, tokens, perMs }: flow.Budget): Pick<Wait, 'reason' | 'until'> {
     const limit = [usd != null && `$${usd}`, tokens != null && pluralize(tokens, 'token')].filter(Boolean).join(' and ');
     const reason = `Waits for room in ${what}, ${limit}`;
     if (perMs === undefined) return { reason: `${reason}, which does not renew`, until: null };
     return { reason: `${reason} per ${formatDuration(perMs)}`, until: (Math.floor(this.#fleet.now / perMs) + 1) * perMs };
   }
 
-  #breaker({ record: { agent, wait } }: OpenItem): Cause | null {
+  #breakerCause({ record: { agent, wait } }: OpenItem): Cause | null {
     const { breaker } = this.#status(agent) ?? {};
     if (breaker === undefined || wait === 'resumed') return null;
     return {
@@ -252,7 +252,7 @@ class WaitReader {
     };
   }
 
-  #backpressure(agent: string): Cause | null {
+  #backpressureCause(agent: string): Cause | null {
     const name = this.#limits(agent).downstream?.find((one) => {
       const { waiting = 0, running = 0 } = this.#status(one) ?? {};
       return waiting + running >= (this.#limits(one).waitingMax ?? Infinity);
@@ -260,7 +260,7 @@ class WaitReader {
     return name === undefined ? null : { kind: 'backpressure', name, reason: `Waits for room in the queue of ${name}` };
   }
 
-  async #queue(agent: string): Promise<readonly OpenItem[]> {
+  async #readQueue(agent: string): Promise<readonly OpenItem[]> {
     if (this.#queues.has(agent)) return this.#queues.get(agent)!;
     const parts = await Promise.all(
       this.#fleet.source.partitions.map(async (partition) => {

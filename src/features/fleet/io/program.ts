@@ -111,7 +111,11 @@ export class Program {
 }
 
 function notStarted({ code, message }: NodeJS.ErrnoException, cwd: ProgramSpec['cwd']): Exit {
-  const isLost = cwd !== undefined && !existsSync(cwd);
-  const why = isLost ? `the directory ${String(cwd)} does not exist` : code === 'ENOENT' ? 'the program was not found' : message;
+  const isCwdMissing = cwd !== undefined && !existsSync(cwd);
+  const why = isCwdMissing
+    ? `the directory ${String(cwd)} does not exist`
+    : code === 'ENOENT'
+      ? 'the program was not found'
+      : message;
   return { code: null, text: `could not be started: ${why}`, isMisconfigured: code === 'ENOENT' || code === 'EACCES' };
 }

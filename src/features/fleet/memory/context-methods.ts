@@ -87,7 +87,7 @@ export function memoryMethods(
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
 ): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget'> {
-  let learned = 0;
+  let learnCount = 0;
   const change = (name: string, id: string, revision: memory.Revision | null): Promise<boolean> =>
     ctx.step(
       name,
@@ -99,7 +99,7 @@ export function memoryMethods(
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
         const isChanged = await store
           .change(id, revision, { ...callerFromContext(ctx, address), idempotencyKey, signal })
-          .catch(markStorage);
+          .catch(rethrowMarkingStorage);
         if (isChanged || revision === null) return isChanged;
         throw new NonRetryableError(`there is no memory ${id} to revise`);
       },
@@ -115,9 +115,13 @@ export function memoryMethods(
     async recall(query) {
       const store = rootStore.of?.(address) ?? rootStore;
       const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
-      const ids = await ctx.step('recall', () => store.search(request, callerFromContext(ctx, address)).catch(markStorage), {
-        ledger: true,
-      });
+      const ids = await ctx.step(
+        'recall',
+        () => store.search(request, callerFromContext(ctx, address)).catch(rethrowMarkingStorage),
+        {
+          ledger: true,
+        },
+      );
       // The step may have run on another node, so this replica may not have the memories yet.
       if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
       const found = ids.flatMap((id) => store.read(id) ?? []);
@@ -128,7 +132,7 @@ export function memoryMethods(
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
       // The key depends on the request's content. A replay therefore gets the same key, and an attempt that learns something else
       // gets a different one.
-      const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
+      const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learnCount++, request]));
       ctx.emit(Learn, { author: address, key });
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
       const { user } = ctx.message;
@@ -160,7 +164,7 @@ export function memoryAgent(rootStore: RecallStore): Agent {
       () =>
         store
           .learn(store.pending.get(key).then(withoutUser), callerFromContext(ctx, author), ctx.message.time)
-          .catch(markStorage),
+          .catch(rethrowMarkingStorage),
       { ledger: true },
     );
     await ctx.busy(store.pending.remove(key));
@@ -183,7 +187,7 @@ export function callerFromContext(
  * Rethrows an error. A full disk or a failing store is marked as a storage failure, which does not use up one of the message's
  * attempts.
  */
-function markStorage(error: unknown): never {
+function rethrowMarkingStorage(error: unknown): never {
   for (let one = error; one instanceof Error; one = one.cause)
     if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message))
       throw asStorageFailure(error as Error);

@@ -32,12 +32,12 @@ export function limitedMemoryOptions(
   { name, hasBudget, memoryOptions }: FleetDefinition,
   flow: Promise<AgentCalls>,
 ): Partial<MemoryOptions> {
-  let charged: Promise<unknown> = Promise.resolve();
+  let pendingCharges: Promise<unknown> = Promise.resolve();
   const embeddingLimits: MemoryOptions['embeddingLimits'] = {
     haltScopes: [...fleetHaltScopes(name), `agent/${MEMORY_AGENT}`, `agent/${name}:${MEMORY_AGENT}`],
     async refusal() {
       if (!hasBudget) return null;
-      await charged;
+      await pendingCharges;
       return (await (await flow).status()).budget?.exhausted === true ? `the budget of the fleet ${name} is exhausted` : null;
     },
     charge(model, spend) {
@@ -50,7 +50,7 @@ export function limitedMemoryOptions(
             'SkeinWarning',
           ),
         );
-      charged = charged.then(() => written);
+      pendingCharges = pendingCharges.then(() => written);
     },
   };
   return { ...memoryOptions(), embeddingLimits };
@@ -177,11 +177,11 @@ export class FleetMemory implements RecallStore, UserMemory {
     const opened = await this.open();
     // After a long outage the idempotency key may have expired, although an earlier attempt stored the entry. To avoid a
     // duplicate, first look for an entry with the same author, text and owner.
-    const isOld = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
-    const isOwn = ({ scope }: memory.EngramRecord): boolean =>
+    const mayKeyHaveExpired = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
+    const hasSameOwner = ({ scope }: memory.EngramRecord): boolean =>
       userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);
-    const stored = isOld
-      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && isOwn(one))
+    const stored = mayKeyHaveExpired
+      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && hasSameOwner(one))
       : undefined;
     return stored?.id ?? opened.learn(request, { agent, userKey, correlation, idempotencyKey }).catch(rethrow);
   }

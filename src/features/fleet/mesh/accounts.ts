@@ -61,7 +61,7 @@ export class MeshAccounts {
    * null.
    */
   async findExhausted(id: string): Promise<string | null> {
-    return this.#send(id, {});
+    return this.#sendCharge(id, {});
   }
 
   /**
@@ -75,8 +75,12 @@ export class MeshAccounts {
       this.onOverspent(id, reason);
     };
     try {
-      const shortage = await this.#send(id, { entry: { members_of: id, usage: spend }, spend }, sha256Hex(`${key} ${id}`));
-      if (shortage !== null) stop(shortage);
+      const exhaustedBudget = await this.#sendCharge(
+        id,
+        { entry: { members_of: id, usage: spend }, spend },
+        sha256Hex(`${key} ${id}`),
+      );
+      if (exhaustedBudget !== null) stop(exhaustedBudget);
       return true;
     } catch (error) {
       this.#warn(`the spending ${JSON.stringify(spend)} of ${id} was not recorded: ${errorMessage(error)}`);
@@ -132,7 +136,7 @@ export class MeshAccounts {
   ): GatherTarget[] {
     const outcomes = new Map<GatherTarget, 'answered' | 'failed' | 'unanswered'>();
     let span: Span | null = null;
-    let begun: Promise<unknown>;
+    let beginRecorded: Promise<unknown>;
     const end = (): void => {
       const counts = { invited: outcomes.size, answered: 0, failed: 0, unanswered: 0 };
       for (const outcome of outcomes.values()) counts[outcome] += 1;
@@ -147,12 +151,12 @@ export class MeshAccounts {
       if (outcomes.size === 0) {
         span = this.#span('gather', id, type, trace);
         const { approvedBy } = admission ?? {};
-        begun = this.#send(id, { entry: { gather: id, part: 'begin', type, ...(approvedBy && { approvedBy }) } });
+        beginRecorded = this.#sendCharge(id, { entry: { gather: id, part: 'begin', type, ...(approvedBy && { approvedBy }) } });
         ended.addEventListener('abort', end);
       }
       outcomes.set(target, outcomes.get(target) ?? 'unanswered');
       // No member is called until the ledger has the gather's `begin` entry.
-      const answer = begun.then(() => {
+      const answer = beginRecorded.then(() => {
         signal.throwIfAborted();
         return span === null ? target.call(signal) : span.activate(() => target.call(signal));
       });
@@ -201,7 +205,7 @@ export class MeshAccounts {
 
   async #write(id: string, entry: Json, blob?: Json): Promise<void> {
     try {
-      await this.#send(id, { entry, ...(blob !== undefined && { blob }) });
+      await this.#sendCharge(id, { entry, ...(blob !== undefined && { blob }) });
     } catch (error) {
       this.#warn(`${JSON.stringify(entry)} was not recorded: ${errorMessage(error)}`);
     }
@@ -211,12 +215,12 @@ export class MeshAccounts {
    * Sends a charge (spending, a ledger entry or both) to the flow. It is attributed to the handler that started the operation,
    * which `id` encodes, or else to the mesh's system agent. Returns the description of a budget that is now exhausted, or null.
    */
-  async #send(id: string, charge: Omit<Charge, 'key'>, idempotencyKey: string = randomUUID()): Promise<string | null> {
+  async #sendCharge(id: string, charge: Omit<Charge, 'key'>, idempotencyKey: string = randomUUID()): Promise<string | null> {
     const caller = operationCaller(id);
     const key = this.#fleet.agents.some(({ plan }) => plan.name === caller?.agent)
       ? `${caller!.agent}/${caller!.message}`
       : `${MESH_AGENT}/`;
-    const shortage = await (await this.#flow).charge({ key, ...charge }, idempotencyKey, caller?.partition);
-    return typeof shortage === 'string' ? shortage : null;
+    const exhaustedBudget = await (await this.#flow).charge({ key, ...charge }, idempotencyKey, caller?.partition);
+    return typeof exhaustedBudget === 'string' ? exhaustedBudget : null;
   }
 }

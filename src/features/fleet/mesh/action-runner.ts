@@ -38,7 +38,7 @@ export interface RunnerOptions {
  * One run of an action. `seats` has each member's state, by name. `staged` has the members that will commit at T, looked up in
  * advance so that no time is lost then.
  */
-interface Run {
+interface ActionRun {
   readonly operation: HostOperation;
   readonly payload: unknown;
   readonly spend: ActionContext['spend'];
@@ -50,7 +50,7 @@ interface Run {
 
 export class ActionRunner {
   readonly #options: RunnerOptions;
-  readonly #runs = new Map<string, Run>();
+  readonly #runs = new Map<string, ActionRun>();
   /** The calls of `abort` that have not ended. */
   readonly #aborting = new Set<Promise<void>>();
   /** One function for each batch of commits whose reports are being delayed. Calling it sends them. */
@@ -66,10 +66,10 @@ export class ActionRunner {
     const run = this.#getOrCreateRun(effect.operation);
     if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
     if (effect.type === 'abort') return this.#abort(this.#participants(run, effect.names), effect.reason);
-    const named = run.staged?.names === effect.names ? run.staged.seats : this.#participants(run, effect.names);
-    if (named !== run.staged?.seats) for (const { context } of named) context.at = effect.at;
-    if (effect.type === 'stage') return void (run.staged = { names: effect.names, seats: named });
-    const participants = this.#permitted(run, named);
+    const namedParticipants = run.staged?.names === effect.names ? run.staged.seats : this.#participants(run, effect.names);
+    if (namedParticipants !== run.staged?.seats) for (const { context } of namedParticipants) context.at = effect.at;
+    if (effect.type === 'stage') return void (run.staged = { names: effect.names, seats: namedParticipants });
+    const participants = this.#permitted(run, namedParticipants);
     if (effect.type === 'prepare') this.#prepare(run, participants);
     else this.#commit(participants, effect.quietUntil);
   }
@@ -82,7 +82,7 @@ export class ActionRunner {
     await Promise.all(this.#aborting);
   }
 
-  #permitted({ operation, invalid }: Run, participants: readonly Participant[]): readonly Participant[] {
+  #permitted({ operation, invalid }: ActionRun, participants: readonly Participant[]): readonly Participant[] {
     const veto = invalid === null ? this.#options.checkVetoes(operation) : () => invalid;
     if (veto === null) return participants;
     return participants.filter(({ member }) => {
@@ -93,7 +93,7 @@ export class ActionRunner {
     });
   }
 
-  #prepare({ operation: { run }, payload }: Run, participants: readonly Participant[]): void {
+  #prepare({ operation: { run }, payload }: ActionRun, participants: readonly Participant[]): void {
     const { handlers, report } = this.#options;
     this.#callEach(
       participants,
@@ -174,21 +174,21 @@ export class ActionRunner {
     for (const participant of participants) if (participant.state === 'idle' || participant.state === 'ended') done(participant);
     const prepared = participants.filter(({ state }) => state === 'prepared');
     for (const participant of prepared) participant.state = 'aborted';
-    let open = prepared.length;
+    let pendingAborts = prepared.length;
     const { promise, resolve } = Promise.withResolvers<void>();
-    if (open > 0) this.#aborting.add(promise);
+    if (pendingAborts > 0) this.#aborting.add(promise);
     this.#callEach(
       prepared,
       (participant) => handlers.abort?.(participant.run.payload, participant.prepared, participant.context),
       (participant, isOk, value) => {
         if (!isOk) warn(`the abort of ${participant.member} threw: ${errorMessage(value)}`);
         done(participant);
-        if (--open === 0 && this.#aborting.delete(promise)) resolve();
+        if (--pendingAborts === 0 && this.#aborting.delete(promise)) resolve();
       },
     );
   }
 
-  #end(run: Run, reason: string): void {
+  #end(run: ActionRun, reason: string): void {
     this.#runs.delete(run.operation.run);
     this.#abort([...run.seats.values()], reason);
   }
@@ -223,7 +223,7 @@ export class ActionRunner {
     for (const [participant, error] of errors) onEnd(participant, false, error);
   }
 
-  #getOrCreateRun(operation: HostOperation): Run {
+  #getOrCreateRun(operation: HostOperation): ActionRun {
     let run = this.#runs.get(operation.run);
     if (run !== undefined) return run;
     const contract = this.#options.actions.find(({ type }) => type === operation.action);
@@ -233,12 +233,12 @@ export class ActionRunner {
     } catch (error) {
       invalid = errorMessage(error);
     }
-    const spend: Run['spend'] = (report) => this.#options.spend(operation.id, acceptSpend(report));
+    const spend: ActionRun['spend'] = (report) => this.#options.spend(operation.id, acceptSpend(report));
     this.#runs.set(operation.run, (run = { operation, spend, payload, invalid, seats: new Map() }));
     return run;
   }
 
-  #participants(run: Run, names: readonly string[]): Participant[] {
+  #participants(run: ActionRun, names: readonly string[]): Participant[] {
     return names.map((name) => run.seats.get(name) ?? run.seats.set(name, new Participant(run, name)).get(name)!);
   }
 }
@@ -283,7 +283,7 @@ function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'
 
 /** The state of one member in one run of an action. */
 class Participant {
-  readonly run: Run;
+  readonly run: ActionRun;
   readonly member: string;
   readonly context: Context;
   state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
@@ -300,7 +300,7 @@ class Participant {
   /** Created lazily, because most members never read their signal. */
   #controller: AbortController | null = null;
 
-  constructor(run: Run, member: string) {
+  constructor(run: ActionRun, member: string) {
     this.run = run;
     this.member = member;
     this.context = new Context(this);
@@ -323,10 +323,10 @@ class Context implements ActionContext {
   readonly type: string;
   readonly idempotencyKey: string;
   at: number | null = null;
-  readonly #seat: Participant;
+  readonly #participant: Participant;
 
   constructor(participant: Participant) {
-    this.#seat = participant;
+    this.#participant = participant;
     this.member = participant.member;
     this.type = participant.run.operation.action;
     this.idempotencyKey = participant.run.operation.id;
@@ -337,10 +337,10 @@ class Context implements ActionContext {
   }
 
   get signal(): AbortSignal {
-    return this.#seat.signal;
+    return this.#participant.signal;
   }
 
   get spend(): ActionContext['spend'] {
-    return this.#seat.run.spend;
+    return this.#participant.run.spend;
   }
 }

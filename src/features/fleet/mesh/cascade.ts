@@ -68,29 +68,29 @@ export function phaseIds(key: string): string[] {
  * invited. Only the later phases choose among the current members.
  */
 export async function runCascade(type: string, options: CascadeOptions, mesh: CascadeMesh): Promise<CascadeResult> {
-  const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...shared } = options;
+  const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...commonOptions } = options;
   const ids = phaseIds(key);
   const begun = await Promise.all(ids.map((id) => mesh.hasBegun(id)));
-  const last = begun.lastIndexOf(true);
-  if (last >= PHASES[strategy].length)
+  const lastBegun = begun.lastIndexOf(true);
+  if (lastBegun >= PHASES[strategy].length)
     throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
   const available = (await mesh.members()).filter(({ actions, state }) => state === 'up' && actions.includes(type));
   let remaining = selectMembers(available, options);
   const present = new Set(remaining.flatMap(selectorNames));
   const absent = named?.find((name) => !present.has(name));
-  if (last < 0 && absent !== undefined)
+  if (lastBegun < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
   // A phase invites members by name, but a name is unique only on its node. Reject the selection if its names would also match
   // members that were not selected.
   if (
     remaining.length > 0 &&
-    selectMembers(available, { ...shared, members: remaining.map(({ name }) => name) }).length > remaining.length
+    selectMembers(available, { ...commonOptions, members: remaining.map(({ name }) => name) }).length > remaining.length
   )
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
   // The members on nodes that an earlier phase could not reach. They may have committed, so no later phase invites them.
   const uncertain = new Set<string>();
-  const stopped = (overBudget: string): CascadeResult => ({
+  const overBudgetResult = (overBudget: string): CascadeResult => ({
     completed: false,
     phases,
     skipped: remaining.map(({ name }) => name),
@@ -101,26 +101,26 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     if (phases.length > 0 && error instanceof SkeinError && error.code === 'over-budget') return null;
     throw error;
   };
-  for (const [index, { name, pick, ...own }] of PHASES[strategy].entries()) {
+  for (const [index, { name, pick, ...phaseOptions }] of PHASES[strategy].entries()) {
     const members = [...new Set(pick(remaining.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
     // Skip a phase that the earlier run skipped, or a new phase that has no members. A repeated phase may have none now; `act`
     // then gets `key` as a placeholder name, since it only returns the stored result.
-    if (index <= last ? begun[index] !== true : members.length === 0) continue;
+    if (index <= lastBegun ? begun[index] !== true : members.length === 0) continue;
     // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
-    const overBudget = index > last && phases.length > 0 ? await mesh.findExhausted?.() : null;
-    if (overBudget != null) return stopped(overBudget);
-    const quorum = shared.quorum ?? own.quorum;
+    const overBudget = index > lastBegun && phases.length > 0 ? await mesh.findExhausted?.() : null;
+    if (overBudget != null) return overBudgetResult(overBudget);
+    const quorum = commonOptions.quorum ?? phaseOptions.quorum;
     // oxlint-disable-next-line no-await-in-loop -- one phase after the other
     const result = await mesh
       .act({
-        ...own,
-        ...shared,
+        ...phaseOptions,
+        ...commonOptions,
         quorum,
         members: members.length > 0 ? members : [key],
         idempotencyKey: ids[index]!,
       })
       .catch(unlessOverBudget);
-    if (result === null) return stopped('the budget of the fleet is exhausted');
+    if (result === null) return overBudgetResult('the budget of the fleet is exhausted');
     const reached = result.decision === 'commit' && result.counts.committed >= amountToCount(quorum, result.counts.invited);
     phases.push({ name, reached, result });
     const listed = new Set(result.members.map((member) => member.name));

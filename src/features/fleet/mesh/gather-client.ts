@@ -33,9 +33,9 @@ export class Cleanups {
 
   /** Waits for the tracked work, for at most `CLEANUP_MS`. */
   async idle(): Promise<void> {
-    const late = Promise.withResolvers<void>();
-    const timer = setTimeout(late.resolve, CLEANUP_MS);
-    await Promise.race([Promise.all(this.#running), late.promise]);
+    const timeout = Promise.withResolvers<void>();
+    const timer = setTimeout(timeout.resolve, CLEANUP_MS);
+    await Promise.race([Promise.all(this.#running), timeout.promise]);
     clearTimeout(timer);
   }
 }
@@ -63,14 +63,14 @@ class RemoteSession {
   readonly #address: SessionAddress;
   readonly #ended: AbortSignal;
   /** The calls in flight, by call number. */
-  readonly #open = new Map<number, PromiseWithResolvers<unknown>>();
+  readonly #openCalls = new Map<number, PromiseWithResolvers<unknown>>();
   /** The calls (as member indexes) and the aborts (as call numbers) that are not sent yet. */
   #calls: number[] = [];
   #aborts: number[] = [];
-  #count = 0;
+  #nextCallNumber = 0;
   #isWriting = false;
   #isReading = false;
-  #after = 0;
+  #outcomesRead = 0;
 
   constructor(exchange: GatherExchange, address: SessionAddress, ended: AbortSignal) {
     this.#exchange = exchange;
@@ -79,11 +79,11 @@ class RemoteSession {
   }
 
   call(member: number, signal: AbortSignal): Promise<unknown> {
-    const [number, call] = [this.#count++, Promise.withResolvers<unknown>()];
-    this.#open.set(number, call);
+    const [number, call] = [this.#nextCallNumber++, Promise.withResolvers<unknown>()];
+    this.#openCalls.set(number, call);
     this.#calls.push(member);
     signal.addEventListener('abort', () => {
-      this.#open.delete(number);
+      this.#openCalls.delete(number);
       this.#aborts.push(number);
       this.#wake();
     });
@@ -92,7 +92,7 @@ class RemoteSession {
   }
 
   close(): Promise<unknown> {
-    return this.#ask({ do: 'close' }, AbortSignal.timeout(CLEANUP_MS));
+    return this.#request({ do: 'close' }, AbortSignal.timeout(CLEANUP_MS));
   }
 
   #wake(): void {
@@ -106,9 +106,9 @@ class RemoteSession {
     try {
       await Promise.resolve(); // lets the other calls of this tick join the batch
       while (this.#calls.length + this.#aborts.length > 0) {
-        const batch = { first: this.#count - this.#calls.length, calls: this.#calls, aborts: this.#aborts };
+        const batch = { first: this.#nextCallNumber - this.#calls.length, calls: this.#calls, aborts: this.#aborts };
         [this.#calls, this.#aborts] = [[], []];
-        await this.#ask({ do: 'call', ...batch }, this.#ended);
+        await this.#request({ do: 'call', ...batch }, this.#ended);
       }
     } catch (error) {
       this.#fail(error);
@@ -119,12 +119,12 @@ class RemoteSession {
   async #read(): Promise<void> {
     this.#isReading = true;
     try {
-      while (this.#open.size > 0) {
-        const outcomes = (await this.#ask({ do: 'read', after: this.#after }, this.#ended)) as readonly CallOutcome[];
-        this.#after += outcomes.length;
+      while (this.#openCalls.size > 0) {
+        const outcomes = (await this.#request({ do: 'read', after: this.#outcomesRead }, this.#ended)) as readonly CallOutcome[];
+        this.#outcomesRead += outcomes.length;
         for (const outcome of outcomes) {
-          const call = this.#open.get(outcome.call);
-          this.#open.delete(outcome.call);
+          const call = this.#openCalls.get(outcome.call);
+          this.#openCalls.delete(outcome.call);
           if ('error' in outcome) call?.reject(new Error(outcome.error));
           else call?.resolve(outcome.value);
         }
@@ -136,11 +136,11 @@ class RemoteSession {
   }
 
   #fail(error: unknown): void {
-    for (const { reject } of this.#open.values()) reject(error);
-    this.#open.clear();
+    for (const { reject } of this.#openCalls.values()) reject(error);
+    this.#openCalls.clear();
   }
 
-  #ask(request: SessionRequest, signal: AbortSignal): Promise<unknown> {
+  #request(request: SessionRequest, signal: AbortSignal): Promise<unknown> {
     return this.#exchange({ op: 'gather', ...this.#address, ...request }, signal);
   }
 }

@@ -16,13 +16,13 @@ export class GatherSession {
   readonly #targets: readonly GatherTarget[];
   readonly #ended: AbortController;
   /** The calls in flight, by call number. */
-  readonly #open = new Map<number, AbortController>();
+  readonly #openCalls = new Map<number, AbortController>();
   /** The outcomes that the caller has not acknowledged yet. A poll acknowledges outcomes through its `after`. */
   readonly #outcomes: CallOutcome[] = [];
-  readonly #unneeded = new CancelledError('the gather no longer needs this answer');
+  readonly #cancelReason = new CancelledError('the gather no longer needs this answer');
   readonly #expiry = setTimeout(() => this.close(), EXPIRY_MS).unref();
-  #count = 0;
-  #read = 0;
+  #nextCallNumber = 0;
+  #acknowledgedCount = 0;
   #wake: (() => void) | null = null;
 
   /** The session aborts `ended` when it closes. */
@@ -37,10 +37,10 @@ export class GatherSession {
     if (request.do === 'close') this.close();
     else {
       for (const [i, member] of request.calls.entries())
-        if (request.first + i >= this.#count) this.#call(request.first + i, member);
+        if (request.first + i >= this.#nextCallNumber) this.#call(request.first + i, member);
       for (const call of request.aborts) {
-        this.#open.get(call)?.abort(this.#unneeded);
-        this.#open.delete(call);
+        this.#openCalls.get(call)?.abort(this.#cancelReason);
+        this.#openCalls.delete(call);
       }
     }
     return null;
@@ -48,18 +48,18 @@ export class GatherSession {
 
   close(): void {
     clearTimeout(this.#expiry);
-    this.#ended.abort(this.#unneeded);
-    for (const call of this.#open.values()) call.abort(this.#unneeded);
-    this.#open.clear();
+    this.#ended.abort(this.#cancelReason);
+    for (const call of this.#openCalls.values()) call.abort(this.#cancelReason);
+    this.#openCalls.clear();
     this.#wake?.();
   }
 
   #call(call: number, member: number): void {
     const abort = new AbortController();
-    this.#count = call + 1;
-    this.#open.set(call, abort);
+    this.#nextCallNumber = call + 1;
+    this.#openCalls.set(call, abort);
     const end = (outcome: CallOutcome): void => {
-      if (!this.#open.delete(call)) return;
+      if (!this.#openCalls.delete(call)) return;
       this.#outcomes.push(outcome);
       this.#wake?.();
     };
@@ -70,7 +70,7 @@ export class GatherSession {
   }
 
   async #outcomesAfter(after: number): Promise<readonly CallOutcome[]> {
-    this.#read += this.#outcomes.splice(0, after - this.#read).length;
+    this.#acknowledgedCount += this.#outcomes.splice(0, after - this.#acknowledgedCount).length;
     if (this.#outcomes.length === 0) {
       const { promise, resolve } = Promise.withResolvers<void>();
       const timer = setTimeout(resolve, POLL_MS);

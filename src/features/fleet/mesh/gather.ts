@@ -147,20 +147,20 @@ export class FleetGathers {
       this.#options.accounts(),
     ]);
     if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
-    const [flow, callable, remoteMembers] = await Promise.all([
+    const [flow, joinedMembers, remoteMembers] = await Promise.all([
       this.#options.flow,
       joinedTargets(joined, accounts, request, contract, ended),
-      isLocal ? [] : this.#otherNodes(request, ended),
+      isLocal ? [] : this.#targetsOnOtherNodes(request, ended),
     ]);
-    const localTargets = accounts.attestGather(request, callable, ended);
+    const localTargets = accounts.attestGather(request, joinedMembers, ended);
     if (isLocal) return localTargets;
-    const own = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
-    const targets = [...own, ...localTargets, ...remoteMembers];
+    const agentTargets = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
+    const targets = [...agentTargets, ...localTargets, ...remoteMembers];
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     return accounts.observeGather(request, targets, ended);
   }
 
-  async #otherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {
+  async #targetsOnOtherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {
     const { cluster } = this.#options;
     if (cluster === undefined) return [];
     setMaxListeners(0, ended);
@@ -171,8 +171,8 @@ export class FleetGathers {
         async (error: unknown) => {
           // Skip a node only if it serves no members or has died. A quorum can be a share of all members, so silently leaving out
           // a live node's members would lower it.
-          const hasNone = error instanceof SkeinError && ['lost', 'closed', 'unsupported'].includes(error.code);
-          if (hasNone || (!ended.aborted && !(await live()).includes(node))) return [];
+          const servesNoMembers = error instanceof SkeinError && ['lost', 'closed', 'unsupported'].includes(error.code);
+          if (servesNoMembers || (!ended.aborted && !(await live()).includes(node))) return [];
           throw error;
         },
       ),

@@ -41,8 +41,15 @@ export class MemberGuard {
     const active = openActiveGate(new PolicyFiles(home), ruleGate([]), () => []);
     if (!active.ok) throw new CannotStart(active.problem);
     const address = hostAddress(FLOW_REALM, name);
-    const own = fleetRestriction({ name, address, agents: agents.map(({ plan }) => plan), inputs, outputs, restriction: policy });
-    this.#gates = [active.value as SelectiveGate, ...(own === null ? [] : [own])];
+    const fleetGate = fleetRestriction({
+      name,
+      address,
+      agents: agents.map(({ plan }) => plan),
+      inputs,
+      outputs,
+      restriction: policy,
+    });
+    this.#gates = [active.value as SelectiveGate, ...(fleetGate === null ? [] : [fleetGate])];
     this.#fleet = name;
     const id = hostId(FLOW_REALM, name);
     const hosts = [`host/${id}`, `host/${FLOW_REALM}/${id}`, `host/${FLOW_REALM}/${name}`];
@@ -137,8 +144,8 @@ export class MemberGuard {
             ? { principal: sender, input: payload }
             : { principal: resource, input: { message: { type, data: payload } } };
         const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
-        const objection = policyDenial(gate, { ...scope, ...asked, ...common });
-        if (objection !== null) return objection;
+        const denial = policyDenial(gate, { ...scope, ...asked, ...common });
+        if (denial !== null) return denial;
       }
     return null;
   }

@@ -107,13 +107,13 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
     const { kind, type } = request;
     if (mesh === undefined)
       throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
-    const { id: own, correlation, user } = ctx.message;
+    const { id: messageId, correlation, user } = ctx.message;
     // Choose the operation's id. If this call was cancelled and its caller is retried, the call keeps its message id but gets a
     // new idempotency key. A gather should then run again, so its id derives from the key. An action must never be repeated, so
     // its id derives from the message id.
     const id = handlerOperationId(
       { ...request, partition },
-      kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : own,
+      kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : messageId,
     );
     // Drop the option `reserve`: it reserves budget for the calling handler, and is not an option of the operation.
     const { reserve: _, ...options } = request.options as Record<string, unknown>;

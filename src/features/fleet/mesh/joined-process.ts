@@ -40,22 +40,22 @@ export class JoinedProcess {
   /** Null once all members have joined for the first time. */
   #starting: PromiseWithResolvers<void> | null = Promise.withResolvers();
   #socket: Socket | null = null;
-  #isWelcome = false;
+  #isWelcomed = false;
   /** How many members the node has neither accepted nor refused on this connection. */
-  #unanswered = Infinity;
+  #pendingJoins = Infinity;
   /** The labels, as JSON, with which the members last joined. Empty before the first join. */
-  #declared = '';
+  #joinedLabels = '';
   /** The spending reports that the node has not confirmed yet, by key. They are sent again on each new connection. */
-  readonly #unconfirmed = new Map<string, { readonly line: ClientLine; confirm(): void }>();
+  readonly #unconfirmedSpending = new Map<string, { readonly line: ClientLine; confirm(): void }>();
   readonly #reports = new SpendReports(
     (batch) =>
       new Promise<void>((confirm) => {
         const line = { type: 'spend', ...batch } as const;
-        this.#unconfirmed.set(batch.key, { line, confirm });
-        if (this.#isWelcome) this.#sendBatched(line);
+        this.#unconfirmedSpending.set(batch.key, { line, confirm });
+        if (this.#isWelcomed) this.#sendBatched(line);
       }),
   );
-  readonly #taken = new Set<string>();
+  readonly #refusedNames = new Set<string>();
   #problem = 'it has not answered';
   #giveUpAt = Infinity;
   #retry: NodeJS.Timeout | undefined;
@@ -95,7 +95,7 @@ export class JoinedProcess {
       clearTimeout(timer);
     }
     this.#starting = null;
-    const isConnected = (): boolean => this.#unanswered <= 0 && this.#leaving === null;
+    const isConnected = (): boolean => this.#pendingJoins <= 0 && this.#leaving === null;
     return {
       get isConnected() {
         return isConnected();
@@ -131,8 +131,8 @@ export class JoinedProcess {
   }
 
   #onDisconnected(problem: string): void {
-    const wasWelcome = this.#isWelcome;
-    [this.#socket, this.#isWelcome, this.#unanswered, this.#problem] = [null, false, Infinity, problem];
+    const wasWelcome = this.#isWelcomed;
+    [this.#socket, this.#isWelcomed, this.#pendingJoins, this.#problem] = [null, false, Infinity, problem];
     if (this.#leaving !== null) return;
     if (performance.now() >= this.#giveUpAt) this.#giveUp();
     this.#retry = setTimeout(() => this.#connect(), RETRY_MS);
@@ -145,13 +145,13 @@ export class JoinedProcess {
 
   #receive(line: NodeLine): void {
     if (line.type === 'frame') this.#driver.handle(line);
-    else if (line.type === 'welcome') this.#declare(line.labels, line.reserved);
+    else if (line.type === 'welcome') this.#joinMembers(line.labels, line.reserved);
     else if (line.type === 'ask' && this.#leaving === null) this.#answers.ask(line);
     else if (line.type === 'cancel') this.#answers.cancel(line.call);
     else if (line.type === 'error') this.#fail(new SkeinError(line.code, `the node of the mesh says: ${line.message}`));
     else if (line.type === 'spent') {
-      this.#unconfirmed.get(line.key)?.confirm();
-      this.#unconfirmed.delete(line.key);
+      this.#unconfirmedSpending.get(line.key)?.confirm();
+      this.#unconfirmedSpending.delete(line.key);
     } else if (line.type === 'veto') {
       const vetoes = this.#vetoes.get(line.run) ?? new Map<string, string>();
       this.#vetoes.set(line.run, vetoes);
@@ -165,7 +165,7 @@ export class JoinedProcess {
    * After a reconnect, `MemberHost` rejoins its members by itself, so only those whose names were refused before are joined here.
    * If the node has restarted with other labels, all members leave and join again with the new labels.
    */
-  #declare(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
+  #joinMembers(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
     const { members, actions = [], offers = [], idempotent = false } = this.#options;
     const labels = {
       ...nodeLabels,
@@ -176,31 +176,33 @@ export class JoinedProcess {
         idempotent,
       ),
     };
-    const [before, now] = [this.#declared, JSON.stringify(labels)];
+    const [previousLabels, currentLabels] = [this.#joinedLabels, JSON.stringify(labels)];
     const reserved = reservedAmong(members, agents);
     if (reserved.length > 0) this.#fail(new SkeinError('name-taken', nameTakenMessage(reserved)));
     if (reserved.length > 0 && this.#starting !== null) return;
-    [this.#declared, this.#isWelcome, this.#unanswered] = [now, true, members.length];
-    if (before !== '' && before !== now) for (const name of members) this.#driver.handle({ type: 'leave', name });
+    [this.#joinedLabels, this.#isWelcomed, this.#pendingJoins] = [currentLabels, true, members.length];
+    if (previousLabels !== '' && previousLabels !== currentLabels)
+      for (const name of members) this.#driver.handle({ type: 'leave', name });
     const spec = { actions: actions.map(({ type }) => type), labels };
-    for (const name of before === now ? this.#taken : members) this.#driver.handle({ type: 'join', member: { name, ...spec } });
-    this.#taken.clear();
-    for (const { line } of this.#unconfirmed.values()) this.#send(line);
+    for (const name of previousLabels === currentLabels ? this.#refusedNames : members)
+      this.#driver.handle({ type: 'join', member: { name, ...spec } });
+    this.#refusedNames.clear();
+    for (const { line } of this.#unconfirmedSpending.values()) this.#send(line);
     this.#driver.handle({ type: 'closed' }); // makes `MemberHost` start its handshake with the node now
   }
 
   #perform(effect: HostEffect): void {
     if (effect.type === 'send') {
-      if (this.#isWelcome) this.#send({ type: 'frame', frame: effect.frame });
+      if (this.#isWelcomed) this.#send({ type: 'frame', frame: effect.frame });
     } else if ('operation' in effect) {
       this.#runner.perform(effect);
       if (effect.type === 'finished') this.#vetoes.delete(effect.operation.run);
     } else {
       if (effect.type === 'name-taken') {
-        for (const name of effect.names) this.#taken.add(name);
+        for (const name of effect.names) this.#refusedNames.add(name);
         this.#fail(new SkeinError('name-taken', nameTakenMessage(effect.names)));
       }
-      if ((this.#unanswered -= effect.names.length) <= 0) this.#starting?.resolve();
+      if ((this.#pendingJoins -= effect.names.length) <= 0) this.#starting?.resolve();
     }
   }
 
@@ -228,7 +230,7 @@ export class JoinedProcess {
    * this waits one more turn of the event loop for those outcomes.
    */
   async #flushSpending(): Promise<void> {
-    if (this.#socket === null || (!this.#reports.hasUnsent && this.#unconfirmed.size === 0)) return;
+    if (this.#socket === null || (!this.#reports.hasUnsent && this.#unconfirmedSpending.size === 0)) return;
     const done = new AbortController();
     await Promise.race([this.#reports.idle().then(() => sleep(0)), sleep(LEAVE_MS, null, done)]);
     done.abort();

@@ -49,14 +49,14 @@ export class LineHost {
   join({ members, actions = [], offers = [], labels, idempotent = false }: JoinLine): void {
     const spec = { actions, labels: { ...this.#sector.labels, ...labels, ...offerLabels(this.#id, offers, idempotent) } };
     const reserved = new Set(reservedAmong(members, this.#sector.agents));
-    const taken: string[] = [];
+    const rejectedNames: string[] = [];
     for (const name of members)
-      if (reserved.has(name) || this.#names.has(name)) taken.push(name);
+      if (reserved.has(name) || this.#names.has(name)) rejectedNames.push(name);
       else {
         this.#names.add(name);
         this.#driver.handle({ type: 'join', member: { name, ...spec } });
       }
-    if (taken.length > 0) this.#send(nameTaken(taken));
+    if (rejectedNames.length > 0) this.#send(nameTaken(rejectedNames));
   }
 
   leave(names: readonly string[]): void {

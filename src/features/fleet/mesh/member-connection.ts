@@ -48,7 +48,7 @@ export class MemberConnection {
   constructor(socket: Socket, sector: Sector) {
     this.#socket = socket;
     this.#sector = sector;
-    socket.once('close', () => this.#closed());
+    socket.once('close', () => this.#handleClose());
     readLines(socket, (text) => {
       if (text === null)
         return this.#send({ type: 'error', code: 'line-too-long', message: `a line must be at most ${LINE_BYTES_MAX} bytes` });
@@ -104,7 +104,7 @@ export class MemberConnection {
 
   #receive(line: ClientLine): void {
     if (line.type === 'spend') return this.#spend(line);
-    if (line.type === 'answer') return this.#answered(line.call, line.value ?? null, line.error);
+    if (line.type === 'answer') return this.#settleCall(line.call, line.value ?? null, line.error);
     if (line.type === 'hello' && this.#lines === null && this.#frames === null) return this.#welcome(line.host);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
     if (line.type === 'hello' || line.type === 'frame' || this.#frames !== null)
@@ -120,7 +120,7 @@ export class MemberConnection {
     else this.#lines.report(line);
   }
 
-  #answered(call: number, value: Json, error: string | undefined): void {
+  #settleCall(call: number, value: Json, error: string | undefined): void {
     const waiting = this.#calls.get(call);
     this.#calls.delete(call);
     waiting?.answered?.push({ name: waiting.member, isFault: error !== undefined });
@@ -164,7 +164,7 @@ export class MemberConnection {
     this.#socket.destroySoon();
   }
 
-  #closed(): void {
+  #handleClose(): void {
     this.#lines?.close();
     this.#frames?.watch.close();
     this.#frames?.link.detach();

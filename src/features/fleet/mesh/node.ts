@@ -76,11 +76,11 @@ export class MeshNode implements Sector {
   readonly #acts = new Map<string, OpenAct>();
   readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
   /** Maps each member that `answerers.list` has returned to the connection through which it is called. */
-  readonly #listed = new WeakMap<MeshMember, MemberConnection | undefined>();
+  readonly #connectionByMember = new WeakMap<MeshMember, MemberConnection | undefined>();
   #veto: { readonly id: string; readonly of: Veto } | null = null;
   #log: Promise<OperationLog> | null = null;
-  #count = 0;
-  #closed: ClosedError | null = null;
+  #lastId = 0;
+  #closedError: ClosedError | null = null;
 
   constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: Sector['spending']) {
     const { definition, home, link } = options;
@@ -120,7 +120,7 @@ export class MeshNode implements Sector {
   }
 
   attach(attached: AttachedHost): HostLink {
-    const host = String(++this.#count);
+    const host = String(++this.#lastId);
     this.#hosts.set(host, attached);
     return {
       send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame })),
@@ -153,7 +153,7 @@ export class MeshNode implements Sector {
     if (open !== undefined && open.digest !== digest)
       throw new SkeinError('conflict', `the idempotency key ${id} belongs to an operation with another action or payload`);
     if (open !== undefined) return open.promise;
-    if (this.#closed !== null) throw this.#closed;
+    if (this.#closedError !== null) throw this.#closedError;
     const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, isCancelled: false };
     this.#acts.set(id, act);
     const begin = async (): Promise<void> => {
@@ -226,13 +226,13 @@ export class MeshNode implements Sector {
         .flatMap((info) => {
           if (info.labels[HOST_LABEL] === undefined) return [];
           const member = publicMember(info, this.#options.link !== undefined);
-          this.#listed.set(member, connections.get(info.labels[HOST_LABEL]));
+          this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
           return member.offers.includes(type) ? [member] : [];
         })
         .toSorted(byName);
     },
     call: async (member, type, payload, { id, signal, calls }) => {
-      const connection = this.#listed.get(member);
+      const connection = this.#connectionByMember.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
       const task = { id, type, payload };
       const veto = this.#vetoInThisTick(task)(member.name);
@@ -252,14 +252,14 @@ export class MeshNode implements Sector {
    * the actions that they had prepared.
    */
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
-    this.#closed ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+    this.#closedError ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
     if (this.#coordinator.hasRootLink()) {
       this.#driver.handle({ type: 'retire' });
       this.#driver.poll();
     }
     this.#driver.close();
-    for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) reject(this.#closed);
+    for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) reject(this.#closedError);
     this.#acts.clear();
     await this.guard.close();
     await (await this.#log?.catch(() => null))?.close();
@@ -325,7 +325,7 @@ export class MeshNode implements Sector {
   }
 
   async #store(): Promise<MeshLink | OperationLog> {
-    if (this.#closed !== null) throw this.#closed;
+    if (this.#closedError !== null) throw this.#closedError;
     return this.#options.link ?? this.#openLog();
   }
 
@@ -349,16 +349,16 @@ export class MeshNode implements Sector {
   async #survey(selection: protocol.MemberSelection, mode: SurveyMode = {}): Promise<protocol.SurveyAnswer> {
     const seesWholeMesh = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
     for (const until = performance.now() + ROOT_WAIT_MS; performance.now() < until; await sleep(ROOT_POLL_MS)) {
-      if (this.#closed !== null) throw this.#closed;
-      const found = seesWholeMesh() ? await this.#ask(selection, mode) : null;
+      if (this.#closedError !== null) throw this.#closedError;
+      const found = seesWholeMesh() ? await this.#sendSurvey(selection, mode) : null;
       if (found !== null && seesWholeMesh()) return found;
     }
     throw new TimeoutError(`the node ${this.#options.link?.node} has not reached the root of the mesh for ${ROOT_WAIT_MS} ms`);
   }
 
-  async #ask(selection: protocol.MemberSelection, mode: SurveyMode): Promise<protocol.SurveyAnswer> {
-    if (this.#closed !== null) throw this.#closed;
-    const [query, answer] = [++this.#count, Promise.withResolvers<protocol.SurveyAnswer>()];
+  async #sendSurvey(selection: protocol.MemberSelection, mode: SurveyMode): Promise<protocol.SurveyAnswer> {
+    if (this.#closedError !== null) throw this.#closedError;
+    const [query, answer] = [++this.#lastId, Promise.withResolvers<protocol.SurveyAnswer>()];
     this.#surveys.set(query, answer);
     this.#driver.handle({ type: 'survey', query, selection, heal: false, ...mode });
     return answer.promise;

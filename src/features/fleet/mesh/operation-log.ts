@@ -30,9 +30,9 @@ export function hasOperationLog({ name }: FleetDefinition, home: string): boolea
 
 export async function openOperationLog({ name, retention }: FleetDefinition, home: string): Promise<OperationLog> {
   const rooms = [(): OperationActor => new OperationActor()];
-  const kept = retention === undefined ? {} : { retention };
+  const retentionOption = retention === undefined ? {} : { retention };
   // This host starts no effects, so it needs no policy.
-  const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...kept });
+  const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...retentionOption });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
   return {
     /**
@@ -40,14 +40,17 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
      * sends a message to the actor.
      */
     async store(id, records) {
-      const what = `the operation ${id}`;
+      const description = `the operation ${id}`;
       for (const part of OPERATION_PARTS) {
         if (records[part] === undefined) continue;
-        const record = await storePayload(blobs, JSON.parse(JSON.stringify(records[part])) as Json, what);
+        const record = await storePayload(blobs, JSON.parse(JSON.stringify(records[part])) as Json, description);
         await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0 });
       }
       const found = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: OPERATION_PARTS.map((part) => `${part}/${id}`) });
-      const parts = found.map(async ({ key, value }) => [key.slice(0, key.indexOf('/')), await loadPayload(blobs, value, what)]);
+      const parts = found.map(async ({ key, value }) => [
+        key.slice(0, key.indexOf('/')),
+        await loadPayload(blobs, value, description),
+      ]);
       return Object.fromEntries(await Promise.all(parts)) as OperationRecords;
     },
     async storeSector(sector, entry) {

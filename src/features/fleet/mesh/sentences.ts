@@ -125,8 +125,8 @@ class SentenceInterpreter {
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {
-      const meant = new Set(members.map(({ sector, name }) => `${sector} ${name}`));
-      const open = this.#health.conflicts.filter(({ sector, member }) => meant.has(`${sector} ${member}`));
+      const selectedKeys = new Set(members.map(({ sector, name }) => `${sector} ${name}`));
+      const open = this.#health.conflicts.filter(({ sector, member }) => selectedKeys.has(`${sector} ${member}`));
       this.topic = open.map(({ member }) => member);
       return [
         `open conflicts: ${open.length}`,
@@ -157,14 +157,16 @@ class SentenceInterpreter {
     // A target can also be the name of an agent, which selects all of its instances.
     const namesIn = (list: readonly string[]): string[] => [...new Set(list.flatMap((target) => this.#namesFor(target)))];
     if (except.length === 0) return namesIn(targets);
-    const spared = new Set(this.#membersMatching(namesIn(except)));
-    const mixed = new Set([...spared].flatMap(selectorNames));
-    const { whole = [], split = [] } = Object.groupBy(namesIn(targets), (name) => (mixed.has(name) ? 'split' : 'whole'));
-    const single = this.#membersMatching(split).flatMap((member) => (spared.has(member) ? [] : member.name));
-    const shared = single.find((name) => mixed.has(name));
-    if (shared !== undefined)
-      throw unclearError(`members of several nodes are called ${shared}: name sectors or clusters instead`);
-    return [...whole, ...single];
+    const excludedMembers = new Set(this.#membersMatching(namesIn(except)));
+    const excludedSelectors = new Set([...excludedMembers].flatMap(selectorNames));
+    const { whole = [], split = [] } = Object.groupBy(namesIn(targets), (name) =>
+      excludedSelectors.has(name) ? 'split' : 'whole',
+    );
+    const remainingMembers = this.#membersMatching(split).flatMap((member) => (excludedMembers.has(member) ? [] : member.name));
+    const ambiguousName = remainingMembers.find((name) => excludedSelectors.has(name));
+    if (ambiguousName !== undefined)
+      throw unclearError(`members of several nodes are called ${ambiguousName}: name sectors or clusters instead`);
+    return [...whole, ...remainingMembers];
   }
 
   #namesFor(target: string): readonly string[] {

@@ -56,11 +56,11 @@ export class MeshService implements HandlerMesh {
       flow: options.calls,
       cluster: options.cluster,
       accounts: () => this.#openAccounts(),
-      health: async () => (await this.#started()).status(),
+      health: async () => (await this.#ensureStarted()).status(),
       joined: {
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
-        list: async (...asked) => (await this.#node)?.answerers.list(...asked) ?? [],
-        call: async (...asked) => (await this.#started()).answerers.call(...asked),
+        list: async (...args) => (await this.#node)?.answerers.list(...args) ?? [],
+        call: async (...args) => (await this.#ensureStarted()).answerers.call(...args),
       },
     });
     this.mesh = meshFromTransport((request) => this.answer(request), this.#gathers.gather);
@@ -72,9 +72,9 @@ export class MeshService implements HandlerMesh {
    */
   async open(): Promise<void> {
     const { definition, home } = this.#options;
-    if (definition.agents.some(({ acting }) => acting !== undefined)) await this.#started();
+    if (definition.agents.some(({ acting }) => acting !== undefined)) await this.#ensureStarted();
     const listening = listenForMembers(home, definition.name, (socket) => {
-      this.#started().then(
+      this.#ensureStarted().then(
         (node) => node.accept(socket),
         (error: unknown) => {
           writeLine(socket, { type: 'error', code: 'unavailable', message: errorMessage(error) });
@@ -91,18 +91,18 @@ export class MeshService implements HandlerMesh {
   }
 
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
-  async answer(asked: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
-    if (asked.op === 'gather') return this.#gathers.answer(asked);
-    const [node, accounts] = await Promise.all([this.#started(), this.#openAccounts()]);
-    if (asked.do === 'members') return node.members();
-    if (asked.do === 'status') return node.status();
-    if (asked.do === 'heal' || asked.do === 'quarantine') return node.change(asked.do, asked.members);
-    if (asked.do === 'cancel') {
-      this.#admitting.get(asked.id)?.abort(new CancelledError('the action was cancelled before it started'));
-      return node.cancel(asked.id);
+  async answer(incoming: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
+    if (incoming.op === 'gather') return this.#gathers.answer(incoming);
+    const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
+    if (incoming.do === 'members') return node.members();
+    if (incoming.do === 'status') return node.status();
+    if (incoming.do === 'heal' || incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
+    if (incoming.do === 'cancel') {
+      this.#admitting.get(incoming.id)?.abort(new CancelledError('the action was cancelled before it started'));
+      return node.cancel(incoming.id);
     }
-    if (asked.do === 'begun') return node.hasBegun(asked.id);
-    const { request, local, trace } = asked;
+    if (incoming.do === 'begun') return node.hasBegun(incoming.id);
+    const { request, local, trace } = incoming;
     const { id, action } = request;
     if (!isHandler && operationCaller(id) !== null)
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
@@ -112,7 +112,7 @@ export class MeshService implements HandlerMesh {
       id,
       action,
       trace,
-      node.act({ ...request, payload: this.#validated(action, request.payload) }, local),
+      node.act({ ...request, payload: this.#validatePayload(action, request.payload) }, local),
     );
   }
 
@@ -132,7 +132,7 @@ export class MeshService implements HandlerMesh {
   async abort(operation: HandlerOperation): Promise<void> {
     const { kind, id } = operation;
     if (kind === 'gather') return this.#gathers.abort(operation);
-    const node = await this.#started();
+    const node = await this.#ensureStarted();
     for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
   }
 
@@ -188,12 +188,12 @@ export class MeshService implements HandlerMesh {
     else onEvent({ kind: 'mesh', detail });
   };
 
-  #validated(type: string, payload: Json): Json {
+  #validatePayload(type: string, payload: Json): Json {
     const contract = this.#options.definition.agents.flatMap(({ plan }) => plan.actions ?? []).find((one) => one.type === type);
     return contract === undefined || contract.check(payload) ? payload : acceptPayload(payload, type, contract);
   }
 
-  async #started(): Promise<MeshNode> {
+  async #ensureStarted(): Promise<MeshNode> {
     if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     return (this.#node ??= this.#start().catch((error: unknown) => {
       this.#node = null;

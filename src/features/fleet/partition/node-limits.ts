@@ -21,7 +21,7 @@ export interface PartitionLimits extends SharedLimits {
 }
 
 /** One partition's use of, and demand for, one agent's limits. */
-interface Share {
+interface PartitionUsage {
   readonly wake: () => void;
   running: number;
   /** When the partition's last turn began. */
@@ -45,19 +45,19 @@ export class NodeLimits {
    * again.
    */
   join(wake: () => void): PartitionLimits {
-    const shares = new Map<string, Share>();
+    const usages = new Map<string, PartitionUsage>();
     let hasLeft = false;
-    const getShare = ({ name }: FlowAgent): Share =>
-      shares.get(name) ?? shares.set(name, { wake, running: 0, turnAt: -Infinity, priority: 0, refused: null }).get(name)!;
+    const getUsage = ({ name }: FlowAgent): PartitionUsage =>
+      usages.get(name) ?? usages.set(name, { wake, running: 0, turnAt: -Infinity, priority: 0, refused: null }).get(name)!;
     const getAgentLimits = (agent: FlowAgent): AgentLimits =>
       this.#agents.get(agent.name) ?? this.#agents.set(agent.name, new AgentLimits(agent, this.#takeRate)).get(agent.name)!;
     return {
       take: (agent, running, isResumed, now, priority) =>
-        !hasLeft && getAgentLimits(agent).take(Object.assign(getShare(agent), { priority }), running, isResumed, now),
-      settle: (agent, running) => void (hasLeft || getAgentLimits(agent).settle(getShare(agent), running)),
+        !hasLeft && getAgentLimits(agent).take(Object.assign(getUsage(agent), { priority }), running, isResumed, now),
+      settle: (agent, running) => void (hasLeft || getAgentLimits(agent).settle(getUsage(agent), running)),
       leave: () => {
         hasLeft = true;
-        for (const [name, share] of shares) this.#agents.get(name)!.settle(Object.assign(share, { refused: null }), 0);
+        for (const [name, usage] of usages) this.#agents.get(name)!.settle(Object.assign(usage, { refused: null }), 0);
       },
     };
   }
@@ -67,10 +67,10 @@ class AgentLimits {
   readonly #agent: FlowAgent;
   readonly #takeRate: TakeRate;
   /** The waiting partitions in the order of their turns, each with whether it also needs a rate limit token. */
-  readonly #waiting = new Map<Share, boolean>();
-  #turn: Share | null = null;
+  readonly #waiting = new Map<PartitionUsage, boolean>();
+  #turn: PartitionUsage | null = null;
   #running = 0;
-  #granted = 0;
+  #rateTokens = 0;
   #isAskingForRate = false;
 
   constructor(agent: FlowAgent, takeRate: TakeRate) {
@@ -82,45 +82,45 @@ class AgentLimits {
    * Whether the partition may start an attempt now. `running` is its current number of attempts. A resumed handler (`isResumed`)
    * needs no rate token.
    */
-  take(share: Share, running: number, isResumed: boolean, now: number): boolean {
+  take(usage: PartitionUsage, running: number, isResumed: boolean, now: number): boolean {
     const needsRate = !isResumed && this.#agent.rateLimit !== undefined;
-    const isReusing = running < share.running && !needsRate && now - share.turnAt < SLICE_MS;
-    this.#setRunning(share, running);
-    const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#granted > 0);
-    const next = this.#next();
-    const rank = next === undefined ? 0 : share.priority - next.priority;
+    const isReusing = running < usage.running && !needsRate && now - usage.turnAt < SLICE_MS;
+    this.#setRunning(usage, running);
+    const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#rateTokens > 0);
+    const next = this.#nextWaiting();
+    const priorityLead = next === undefined ? 0 : usage.priority - next.priority;
     // A higher priority than that of the next waiting partition wins, and a lower one loses. At equal priority, the partition
     // must be reusing its own slot, or have the turn, or be first in line.
-    if (!isAvailable || rank < 0 || !(rank > 0 || isReusing || (this.#turn ?? next ?? share) === share)) {
-      share.refused = needsRate ? 'slot-and-rate' : 'slot';
+    if (!isAvailable || priorityLead < 0 || !(priorityLead > 0 || isReusing || (this.#turn ?? next ?? usage) === usage)) {
+      usage.refused = needsRate ? 'slot-and-rate' : 'slot';
       return false;
     }
-    if (!isReusing) share.turnAt = now;
-    if (needsRate) this.#granted -= 1;
-    this.#setRunning(share, running + 1);
-    this.#waiting.delete(share);
+    if (!isReusing) usage.turnAt = now;
+    if (needsRate) this.#rateTokens -= 1;
+    this.#setRunning(usage, running + 1);
+    this.#waiting.delete(usage);
     return true;
   }
 
-  settle(share: Share, running: number): void {
-    this.#setRunning(share, running);
-    if (this.#turn === share) this.#turn = null;
-    if (share.refused === null) this.#waiting.delete(share);
-    else this.#waiting.set(share, share.refused === 'slot-and-rate');
-    share.refused = null;
+  settle(usage: PartitionUsage, running: number): void {
+    this.#setRunning(usage, running);
+    if (this.#turn === usage) this.#turn = null;
+    if (usage.refused === null) this.#waiting.delete(usage);
+    else this.#waiting.set(usage, usage.refused === 'slot-and-rate');
+    usage.refused = null;
     this.#wakeNext();
   }
 
   /** Gives the turn to the next waiting partition if a slot is free. If all of them lack a rate token, requests more tokens. */
   #wakeNext(): void {
     if (this.#turn !== null || this.#waiting.size === 0 || this.#running >= this.#agent.atOnce) return;
-    this.#turn = this.#next() ?? null;
+    this.#turn = this.#nextWaiting() ?? null;
     this.#turn?.wake();
     if (this.#turn !== null || this.#isAskingForRate) return;
     this.#isAskingForRate = true;
     void this.#takeRate(this.#agent.name, this.#agent.rateLimit!).then((count) => {
       this.#isAskingForRate = false;
-      this.#granted += count;
+      this.#rateTokens += count;
       this.#wakeNext();
     });
   }
@@ -129,15 +129,15 @@ class AgentLimits {
    * The waiting partition with the highest priority, ignoring those that lack a rate token. On a tie, the one that is first in
    * line.
    */
-  #next(): Share | undefined {
-    let next: Share | undefined;
-    for (const [share, needsRate] of this.#waiting)
-      if ((!needsRate || this.#granted > 0) && share.priority > (next?.priority ?? -Infinity)) next = share;
+  #nextWaiting(): PartitionUsage | undefined {
+    let next: PartitionUsage | undefined;
+    for (const [usage, needsRate] of this.#waiting)
+      if ((!needsRate || this.#rateTokens > 0) && usage.priority > (next?.priority ?? -Infinity)) next = usage;
     return next;
   }
 
-  #setRunning(share: Share, running: number): void {
-    this.#running += running - share.running;
-    share.running = running;
+  #setRunning(usage: PartitionUsage, running: number): void {
+    this.#running += running - usage.running;
+    usage.running = running;
   }
 }

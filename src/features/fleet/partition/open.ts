@@ -98,27 +98,27 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
     end();
     throw error;
   });
-  const served = new PartitionServer({
+  const partitionServer = new PartitionServer({
     flow,
     client: await fleetHost.client,
     log: fleetHost.log,
     blobs,
     inputs: inputContracts(plan),
   });
-  server.resolve(served);
+  server.resolve(partitionServer);
   const close = async (): Promise<void> => {
     stopping.abort();
     try {
       await flow.close();
     } finally {
       end();
-      served.close();
+      partitionServer.close();
       fleetHost.log.wake();
     }
   };
   return {
     flow,
-    server: served,
+    server: partitionServer,
     stopping: stopping.signal,
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     drain: (how) => fleetHost.drain(flow, how).finally(close),

@@ -61,8 +61,8 @@ export type PartitionAnswer = Outcome | { readonly pending: true } | { readonly 
 /** Returns the longest prefix of a list that fits in one request or answer, and at least its first element. */
 export function takeBatch<T>(list: readonly T[], measure: (one: T) => number = (one) => JSON.stringify(one).length): T[] {
   let chars = 0;
-  const over = list.findIndex((one) => (chars += measure(one)) > BATCH_CHARS_MAX);
-  return list.slice(0, over === -1 ? list.length : Math.max(1, over));
+  const overflowIndex = list.findIndex((one) => (chars += measure(one)) > BATCH_CHARS_MAX);
+  return list.slice(0, overflowIndex === -1 ? list.length : Math.max(1, overflowIndex));
 }
 
 /** Whether an error means that the partition is closing, reloading or lost, so that its next owner may succeed. */

@@ -37,7 +37,7 @@ export interface KeyClaim {
  */
 export type ClaimKeys = (claims: readonly KeyClaim[]) => Promise<readonly number[]>;
 
-interface Send extends PromiseWithResolvers<Receipt> {
+interface PendingInput extends PromiseWithResolvers<Receipt> {
   input: SentInput;
   partition: number;
   readonly chars: number;
@@ -66,11 +66,11 @@ export class Sender {
    * Agents that are restricted to certain nodes (`layout.placed`) come first, and then those that order all their messages.
    */
   readonly #receivers = new Map<string, FlowAgent[]>();
-  readonly #unclaimed: Send[] = [];
+  readonly #unclaimed: PendingInput[] = [];
   /** The inputs to send, by partition. A batch stays in its queue until it is acknowledged. */
-  readonly #queues: Send[][] = [];
+  readonly #queues: PendingInput[][] = [];
   /** The last unacknowledged input of each lane. */
-  readonly #last = new Map<string, Send>();
+  readonly #last = new Map<string, PendingInput>();
 
   constructor(link: PartitionLink, layout: Layout, agents: readonly FlowAgent[], claim: ClaimKeys) {
     this.#link = link;
@@ -98,7 +98,7 @@ export class Sender {
         ? undefined
         : input.options.name;
     const owner = name === undefined ? owningPartition(layout, receivers[0]!, key) : undefined;
-    const send: Send = {
+    const send: PendingInput = {
       ...Promise.withResolvers<Receipt>(),
       input,
       partition: owner ?? hashToPartition(layout, receivers[0]!, name ?? input.idempotencyKey),
@@ -136,14 +136,14 @@ export class Sender {
    * Queues an input, after writing its partition into the last two digits of its id. If the previous input of a lane goes to a
    * different partition, this input waits until that partition has acknowledged it.
    */
-  #enqueueInOrder(send: Send): void {
+  #enqueueInOrder(send: PendingInput): void {
     const { input, partition } = send;
     const id = (input.id.slice(0, -2) + partition.toString(16).padStart(2, '0')) as Id;
     send.input = { ...input, id, idempotencyKey: input.idempotencyKey === input.id ? id : input.idempotencyKey };
     const waits: Promise<unknown>[] = [];
     for (const [lane] of send.lanes) {
-      const before = this.#last.get(lane);
-      const wait = before === undefined ? null : before.partition === partition ? before.queued : before.promise;
+      const previous = this.#last.get(lane);
+      const wait = previous === undefined ? null : previous.partition === partition ? previous.queued : previous.promise;
       if (wait !== null) waits.push(wait);
       this.#last.set(lane, send);
     }
@@ -151,7 +151,7 @@ export class Sender {
     send.queued = Promise.allSettled(waits).then(() => this.#enqueue(send));
   }
 
-  #enqueue(send: Send): void {
+  #enqueue(send: PendingInput): void {
     send.queued = null;
     if ((this.#queues[send.partition] ??= []).push(send) === 1) setImmediate(() => void this.#sendAll(send.partition));
   }

@@ -82,8 +82,8 @@ export class PartitionServer {
   }
 
   async #run(request: PartitionRequest): Promise<PartitionAnswer> {
-    const unknown = request.op === 'send' ? request.inputs.find(({ type }) => !this.#served.inputs.has(type)) : undefined;
-    if (unknown !== undefined) return { again: `the code of its node does not accept ${unknown.type}` };
+    const unacceptedInput = request.op === 'send' ? request.inputs.find(({ type }) => !this.#served.inputs.has(type)) : undefined;
+    if (unacceptedInput !== undefined) return { again: `the code of its node does not accept ${unacceptedInput.type}` };
     try {
       return { value: (await this.#perform(request)) ?? null };
     } catch (thrown) {

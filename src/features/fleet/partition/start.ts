@@ -138,21 +138,21 @@ export async function startPartitions(
       return takeRate(agent, limit);
     });
   const limits = new NodeLimits(takeRate);
-  const held = new Set<OpenPartition>();
+  const openPartitions = new Set<OpenPartition>();
 
   // Each open partition has its own `Metrics`, dropped when it closes. Otherwise the node would keep reporting the gauges of
   // every partition that it has ever owned.
-  const measured = new Map<Metrics, number>();
+  const partitionByMetrics = new Map<Metrics, number>();
   telemetry.gauges(function* () {
-    for (const [metrics, number] of measured)
+    for (const [metrics, number] of partitionByMetrics)
       for (const { metric, labels, value } of metrics.read())
         yield [`${metric}{partition="${number}"${labels === '' ? '}' : `,${labels.slice(1)}`}`, value];
   });
 
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
     const metrics = new Metrics();
-    if (!lease.lost.aborted) measured.set(metrics, number);
-    lease.lost.addEventListener('abort', () => measured.delete(metrics), { once: true });
+    if (!lease.lost.aborted) partitionByMetrics.set(metrics, number);
+    lease.lost.addEventListener('abort', () => partitionByMetrics.delete(metrics), { once: true });
     const own = memory.ofPartition(partitionHost(fleet, number));
     const budgets = services.budgets?.(partitionHost(fleet, number), lease.lost);
     const partition = await openPartition({
@@ -177,18 +177,21 @@ export async function startPartitions(
         isolate: (run) => lease.isolate(run),
       },
     });
-    held.add(partition);
+    openPartitions.add(partition);
     own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
     if (number === 0) {
       for (const timetable of timetables) void runTimetable(router.methods, timetable, partition.stopping);
       void expireClaims(tables, node, partition.stopping);
     }
-    return { drain: (how) => partition.drain(how), close: () => partition.close().finally(() => held.delete(partition)) };
+    return {
+      drain: (how) => partition.drain(how),
+      close: () => partition.close().finally(() => openPartitions.delete(partition)),
+    };
   };
-  const host = createHostFacade(fleet, router, held);
+  const host = createHostFacade(fleet, router, openPartitions);
   const status: Flow['status'] = async () => {
     // A partition that is closing may fail to answer.
-    const parts = await Promise.allSettled([...held].map(({ server }) => server.status()));
+    const parts = await Promise.allSettled([...openPartitions].map(({ server }) => server.status()));
     return mergeStatus(parts.flatMap((part) => (part.status === 'fulfilled' ? [part.value] : [])));
   };
   return {
@@ -231,20 +234,26 @@ async function expireClaims(tables: FleetTables, node: ClusterNode, signal: Abor
  * Builds the `host` property of a clustered fleet, which has no single host. Queries and alerts work, and the other members
  * throw.
  */
-function createHostFacade(fleet: string, router: FleetRouter, held: ReadonlySet<OpenPartition>): OpenHost {
+function createHostFacade(fleet: string, router: FleetRouter, openPartitions: ReadonlySet<OpenPartition>): OpenHost {
   const refuse = (member: string) => (): never => {
     throw new SkeinError(
       'unsupported',
       `host.${member} is not available: the fleet ${fleet} runs in a cluster, as one host for each partition`,
     );
   };
-  const refused = ['say', 'deliver', 'find', 'read', 'adopt', 'release', 'close'].map((member) => [member, refuse(member)]);
+  const unsupportedMembers = ['say', 'deliver', 'find', 'read', 'adopt', 'release', 'close'].map((member) => [
+    member,
+    refuse(member),
+  ]);
   const host = {
-    ...(Object.fromEntries(refused) as Pick<OpenHost, 'say' | 'deliver' | 'find' | 'read' | 'adopt' | 'release' | 'close'>),
+    ...(Object.fromEntries(unsupportedMembers) as Pick<
+      OpenHost,
+      'say' | 'deliver' | 'find' | 'read' | 'adopt' | 'release' | 'close'
+    >),
     address: hostAddress('flow', partitionHost(fleet, 0)),
     ask: (actor: string, question: unknown) => router.ask(actor, question),
     get alerts() {
-      return [...held].flatMap(({ flow }) => flow.host.alerts);
+      return [...openPartitions].flatMap(({ flow }) => flow.host.alerts);
     },
     register: null,
     directory: null,

@@ -50,29 +50,29 @@ export class IndexBatch {
     this.position = Math.max(this.position, at * POSITIONS_PER_MS);
     const ended: IndexedRow[] = [];
     for (const [item, entry] of items) {
-      const known = this.#rows.get(item);
+      const existing = this.#rows.get(item);
       // Records the current entry of a message. If the message was forwarded to another partition, its row is kept only to make
       // its idempotency key searchable.
-      if (entry !== null) this.#update(item, entry, known);
-      else if (known !== undefined && known.position >= OPEN_POSITION) {
-        const { isCancelled, attributes } = known.entry;
+      if (entry !== null) this.#update(item, entry, existing);
+      else if (existing !== undefined && existing.position >= OPEN_POSITION) {
+        const { isCancelled, attributes } = existing.entry;
         const state = returned.has(item) && isCancelled !== true ? 'completed' : 'cancelled';
         const last = { state, attributes: views.get(item)?.attributes ?? attributes, isCancelled: undefined } as const;
-        this.#rows.set(item, { ...known, position: this.#next(), entry: { ...known.entry, ...last } });
-        ended.push(known);
+        this.#rows.set(item, { ...existing, position: this.#nextPosition(), entry: { ...existing.entry, ...last } });
+        ended.push(existing);
       }
     }
     for (const [key, letter] of letters) {
       const item = this.#itemOfLetter.get(key) ?? '';
-      const known = this.#rows.get(item);
-      if (known?.letter === key) this.#rows.set(item, { ...known, letter: letter && key });
-      else if (letter !== null && letterAgent(letter) !== undefined) this.#fail(letter, ended);
+      const existing = this.#rows.get(item);
+      if (existing?.letter === key) this.#rows.set(item, { ...existing, letter: letter && key });
+      else if (letter !== null && letterAgent(letter) !== undefined) this.#applyFailure(letter, ended);
     }
   }
 
   put(at: number, id: string, entry: Entry): void {
     this.position = Math.max(this.position, Math.floor(at) * POSITIONS_PER_MS);
-    const position = this.#next() + (isFinal(entry.state) ? 0 : OPEN_POSITION);
+    const position = this.#nextPosition() + (isFinal(entry.state) ? 0 : OPEN_POSITION);
     this.#rows.set(`${entry.agent}/${id}`, { position, id, letter: null, entry });
   }
 
@@ -99,16 +99,17 @@ export class IndexBatch {
     };
   }
 
-  #update(item: string, given: Entry, known: IndexedRow | undefined): void {
-    const idempotencyKey = given.idempotencyKey ?? known?.entry.idempotencyKey;
+  #update(item: string, given: Entry, existing: IndexedRow | undefined): void {
+    const idempotencyKey = given.idempotencyKey ?? existing?.entry.idempotencyKey;
     const entry = idempotencyKey === given.idempotencyKey ? given : { ...given, idempotencyKey };
     if (entry.isForwarded === true && idempotencyKey === undefined) return void this.#rows.delete(item);
-    const wasOpen = known !== undefined && known.position >= OPEN_POSITION;
-    const position = entry.isForwarded === true ? this.#next() : wasOpen ? known.position : OPEN_POSITION + this.#next();
+    const wasOpen = existing !== undefined && existing.position >= OPEN_POSITION;
+    const position =
+      entry.isForwarded === true ? this.#nextPosition() : wasOpen ? existing.position : OPEN_POSITION + this.#nextPosition();
     this.#rows.set(item, { position, id: item.slice(-32), letter: null, entry });
   }
 
-  #fail(letter: DeadLetter, ended: readonly IndexedRow[]): void {
+  #applyFailure(letter: DeadLetter, ended: readonly IndexedRow[]): void {
     const { id: own, entry: failure } = letterEntry(letter);
     // A dead letter names its message in `resume`, but those of earlier releases lack that field. For them, look for the message
     // among those that ended in the same commit.
@@ -123,11 +124,11 @@ export class IndexBatch {
     const id = source?.id ?? own;
     const item = `${failure.agent}/${id}`;
     const entry = { ...this.#rows.get(item)?.entry, ...failure };
-    this.#rows.set(item, { position: this.#next(), id, letter: letter.key, entry });
+    this.#rows.set(item, { position: this.#nextPosition(), id, letter: letter.key, entry });
     this.#itemOfLetter.set(letter.key, item);
   }
 
-  #next(): number {
+  #nextPosition(): number {
     return (this.position += 1);
   }
 }

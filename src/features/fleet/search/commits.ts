@@ -54,11 +54,11 @@ export function readCommits(rows: readonly JournalRow[], decrypt: (text: string)
 
 function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => string): MessageCommit {
   const commit: MessageCommit = { at: 0, items: [], letters: [], returned: new Set(), views: new Map() };
-  const keys = new Map<string, string | undefined>();
+  const idempotencyKeys = new Map<string, string | undefined>();
   for (const { inputs, at } of rows.map(parseInputs)) {
     commit.at = Math.max(commit.at, Math.floor(at ?? inputs.at(-1)?.at ?? 0));
     for (const { input } of inputs)
-      if (input.kind === 'message') keys.set(input.envelope.id, chosenKey(input.envelope));
+      if (input.kind === 'message') idempotencyKeys.set(input.envelope.id, chosenKey(input.envelope));
       else if (input.kind === 'activity' && input.outcome.status === 'done' && 'said' in Object(input.outcome.value))
         commit.returned.add(input.key);
   }
@@ -66,7 +66,8 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
     if (room !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
     const record: unknown = value === null ? null : JSON.parse(decrypt(value));
     if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
-    else if (table === ITEM_TABLE) commit.items.push([key, record === null ? null : itemEntry(key, record as Json, keys)]);
+    else if (table === ITEM_TABLE)
+      commit.items.push([key, record === null ? null : itemEntry(key, record as Json, idempotencyKeys)]);
     // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key.
     else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX))
       commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, record as EndedView);
@@ -75,16 +76,16 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
 }
 
 /**
- * Builds the index entry from an item's stored record. `keys` maps message ids to idempotency keys. `view.name` is the id that
+ * Builds the index entry from an item's stored record. `idempotencyKeys` maps message ids to idempotency keys. `view.name` is the id that
  * the sender chose, and an idempotency key that was derived from it is omitted. `toMessageRow` returns null for a message that
  * was forwarded to another partition.
  */
-export function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, string | undefined>): Entry {
+export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMap<string, string | undefined>): Entry {
   const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
     message?: FlowMessage;
   };
   const [id, row, cause] = [item.slice(-32), toMessageRow(item, value), message?.correlation ?? correlation];
-  const idempotencyKey = keys.get(id) === `id/${view?.name}` ? undefined : keys.get(id);
+  const idempotencyKey = idempotencyKeys.get(id) === `id/${view?.name}` ? undefined : idempotencyKeys.get(id);
   if (row === null) return { agent, type, state: 'completed', idempotencyKey, isForwarded: true };
   const key = orderingKey === undefined ? undefined : unquoted(orderingKey);
   return {

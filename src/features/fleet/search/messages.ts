@@ -76,7 +76,7 @@ export function findMessages(
       // The exclusive upper bound of this page. Equal positions in different partitions are ordered by ledger name.
       const end = after === undefined ? Infinity : after.position + Number(ledger > after.ledger);
       const hits = new Map<string, Hits['hits'][number]>();
-      const take = (row: IndexedRow): boolean => {
+      const addIfMatch = (row: IndexedRow): boolean => {
         const { id, position } = row;
         const [entry, at] = [shownEntry(row, keys, encrypted), Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS)];
         const isHit = position < end && entry.isForwarded !== true && isListed(entry) && matches(filter, id, at, entry);
@@ -87,10 +87,10 @@ export function findMessages(
         let count = 0;
         for (const [from, below] of positionRanges(filter)) {
           const range = { from, below: Math.min(below, end), limit: Math.min(READ_MAX, Math.max(READ_MIN, limit)) };
-          for await (const row of rowsWith(index, terms, range)) if (take(row) && (count += 1) === limit) return; // oxlint-disable-line no-await-in-loop -- in order
+          for await (const row of rowsWith(index, terms, range)) if (addIfMatch(row) && (count += 1) === limit) return; // oxlint-disable-line no-await-in-loop -- in order
         }
       };
-      if (ids.length > 0) for (const row of await tables.lookUp('id', ids)) take(parseRow(row));
+      if (ids.length > 0) for (const row of await tables.lookUp('id', ids)) addIfMatch(parseRow(row));
       await Promise.all(termLists(filter).map(scan));
       return [...hits.values()];
     };

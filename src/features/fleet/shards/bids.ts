@@ -59,8 +59,10 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
     cost: offers.filter(({ tier, price, load }) => (tier - offer.tier || price - offer.price || load - offer.load) < 0).length,
   }));
   const labels = ['incident', ...shards.flatMap(({ terms }) => Object.keys(terms.scope))];
-  const wanted = labels.flatMap((name) => (readLabel(data, name) === undefined ? [] : [[name, readLabel(data, name)!] as const]));
-  const ranked = rankBids(id, bids, Object.fromEntries(wanted));
+  const requestLabels = labels.flatMap((name) =>
+    readLabel(data, name) === undefined ? [] : [[name, readLabel(data, name)!] as const],
+  );
+  const ranked = rankBids(id, bids, Object.fromEntries(requestLabels));
   return { bids: ranked.map(({ address, usd }) => ({ shard: address, usd })), paused, declined };
 }
 
@@ -70,8 +72,8 @@ function evaluateBid(
   { message: { type, data }, goals, isIncidentOpen }: BidRequest,
 ): number | string {
   const { name, maxCostUsd = Infinity } = plan;
-  const outside = Object.entries(terms.scope).find(([label, value]) => (readLabel(data, label) ?? value) !== value);
-  if (outside !== undefined) return `its scope is ${outside.join('=')}`;
+  const mismatchedLabel = Object.entries(terms.scope).find(([label, value]) => (readLabel(data, label) ?? value) !== value);
+  if (mismatchedLabel !== undefined) return `its scope is ${mismatchedLabel.join('=')}`;
   if (terms.kind === 'swat' && !isIncidentOpen) return 'the request names no open incident';
   try {
     const values = Object.entries(terms.goals).map(([key, flag]) => [key, goals.get(flag.name)!] as const);

@@ -44,12 +44,12 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
     const contract = offers.find(({ type }) => type === ctx.message.type)!;
     for (let shards = byType.get(contract.type)!; ;) {
       const { bids, paused } = await negotiate(shards, market, ctx);
-      const [winner, hasRivals] = [bids[0]!.shard, bids.length + Object.keys(paused).length > 1];
+      const [winner, hasOtherBidders] = [bids[0]!.shard, bids.length + Object.keys(paused).length > 1];
       const addressed: AddressedContract = { ...contract, hash: contract.hash, to: winner };
       try {
         return await ctx.call(addressed, request);
       } catch (error) {
-        if (!hasRivals || (error as { readonly mayReassign?: true }).mayReassign !== true) throw error;
+        if (!hasOtherBidders || (error as { readonly mayReassign?: true }).mayReassign !== true) throw error;
         shards = shards.filter(({ plan }) => plan.name !== winner);
       } finally {
         market.awards.delete(ctx.message.id);

@@ -95,7 +95,7 @@ function toShardWork(
       throw error;
     }
   };
-  const own = new Proxy({ name: runtime.name, active: true, need } as Shard, {
+  const shardFacade = new Proxy({ name: runtime.name, active: true, need } as Shard, {
     get: (known, key) => (typeof key === 'symbol' || key in known ? Reflect.get(known, key) : refuse(`shard.${key}`)),
   });
   return {
@@ -108,7 +108,7 @@ function toShardWork(
     caller: null,
     entity: null,
     roleFence: null,
-    shard: own,
+    shard: shardFacade,
     get fence() {
       return refuse('fence');
     },

@@ -28,7 +28,7 @@ export type Conditions = ReadonlyMap<string, Condition>;
 /** The shards that this node has recently awarded requests to, by request id. */
 export type RecentAwards = Map<string, { readonly shard: string; readonly at: number }>;
 
-const awarded = new WeakMap<object, RecentAwards>();
+const awardsByNode = new WeakMap<object, RecentAwards>();
 const running = new WeakMap<ShardProbe, Promise<Conditions>>();
 
 /** Reads the shards' conditions. Concurrent requests on one node share a survey. */
@@ -40,8 +40,8 @@ export function surveyShards(fleet: string, shards: readonly FlowAgent[], probe:
 
 /** Returns a node's recent awards, which all of its partitions share. */
 export function recentAwards(node: object): RecentAwards {
-  if (!awarded.has(node)) awarded.set(node, new Map());
-  return awarded.get(node)!;
+  if (!awardsByNode.has(node)) awardsByNode.set(node, new Map());
+  return awardsByNode.get(node)!;
 }
 
 /**
@@ -57,12 +57,12 @@ export function withAwards(conditions: Conditions, awards: RecentAwards, now: nu
 }
 
 async function readConditions(fleet: string, shards: readonly FlowAgent[], probe: ShardProbe): Promise<Conditions> {
-  const late = new AbortController();
-  const timer = setTimeout(() => late.abort(), ANSWER_MS).unref();
-  const asked = Array.from({ length: probe.layout?.count ?? 1 }, (_, number) =>
-    probe.status(number, late.signal).catch(() => null),
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), ANSWER_MS).unref();
+  const statusRequests = Array.from({ length: probe.layout?.count ?? 1 }, (_, number) =>
+    probe.status(number, timeout.signal).catch(() => null),
   );
-  const parts = await Promise.all(asked);
+  const parts = await Promise.all(statusRequests);
   clearTimeout(timer);
   const { agents } = mergeStatus(parts.filter((part) => part !== null));
   const register = probe.home === undefined ? undefined : new HaltRegister({ path: join(probe.home, 'halt.db') });

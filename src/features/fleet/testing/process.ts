@@ -60,20 +60,20 @@ export class SimulatedProcess {
     const { scheduler, random, address, store, oscillator, approvals, delayMsMax } = machine;
     const { timeline } = scheduler;
     const [realm = '', id = ''] = address.slice('host:'.length).split('/');
-    const alive = this.#whileAlive.bind(this);
+    const whileAlive = this.#whileAlive.bind(this);
     this.#machine = machine;
     this.engine = machine.description.connect(
       {
         say: (contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields),
         report: (requests) => {
           const submission = { number: (this.#submissions += 1), room: 'flow', requests };
-          return this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge));
+          return this.#deliverWithRetry('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge));
         },
         ...this.queries,
-        defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(alive(callback)),
+        defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(whileAlive(callback)),
         now: () => oscillator.now(),
         after(ms, callback) {
-          const timer = timeline.after(Math.ceil(ms), alive(callback));
+          const timer = timeline.after(Math.ceil(ms), whileAlive(callback));
           return () => timer.cancel();
         },
         newId: () => this.#newId(),
@@ -93,20 +93,20 @@ export class SimulatedProcess {
       rooms: machine.description.rooms,
       store: {
         survives: store.survives,
-        open: (done, cold) => store.open(alive(done), cold),
-        commit: (commit, done) => store.commit(commit, alive(done)),
-        readRecords: (queries, done) => store.readRecords(queries, alive(done)),
-        close: (done) => store.close(alive(done)),
+        open: (done, cold) => store.open(whileAlive(done), cold),
+        commit: (commit, done) => store.commit(commit, whileAlive(done)),
+        readRecords: (queries, done) => store.readRecords(queries, whileAlive(done)),
+        close: (done) => store.close(whileAlive(done)),
       },
       clock: {
         now: () => clock.now(),
         monotonic: () => clock.monotonic(),
         wakeAt: (at) => clock.wakeAt(at),
-        onWake: (wake) => clock.onWake(alive(wake)),
+        onWake: (wake) => clock.onWake(whileAlive(wake)),
       },
       bus: new SimBus({ timeline, random }),
       activities: {
-        start: (request, done) => activities.start(request, alive(done)),
+        start: (request, done) => activities.start(request, whileAlive(done)),
         cancel: (actor, key, fence) => activities.cancel(actor, key, fence),
       },
       telemetry: { measure: () => {} },
@@ -114,7 +114,7 @@ export class SimulatedProcess {
       permit: () => null,
       idempotencyKeysMax: KEYS_MAX,
       seed: String(machine.seed),
-      schedule: (turn) => void timeline.after(0, alive(turn)),
+      schedule: (turn) => void timeline.after(0, whileAlive(turn)),
       onCommitted: (writes, loaded) => {
         machine.onCommitted(writes, loaded);
         this.engine.onCommitted(writes, loaded);
@@ -139,13 +139,13 @@ export class SimulatedProcess {
 
   #sendMessage<T>(contract: Contract<T>, data: T, envelopeFields: Partial<EnvelopeFields<T>> = {}): Promise<Json> {
     const { address, oscillator } = this.#machine;
-    const about = { id: this.#newId(), source: address, time: oscillator.now(), subject: '', audience: address };
-    const envelope = makeEnvelope(contract, data, { ...about, ...envelopeFields });
-    return this.#offer(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge));
+    const defaultFields = { id: this.#newId(), source: address, time: oscillator.now(), subject: '', audience: address };
+    const envelope = makeEnvelope(contract, data, { ...defaultFields, ...envelopeFields });
+    return this.#deliverWithRetry(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge));
   }
 
   /** Delivers an input to the host, and retries while the host is unavailable or overloaded. A duplicate counts as a success. */
-  #offer(what: string, deliver: (acknowledge: Acknowledge) => Delivered): Promise<Json> {
+  #deliverWithRetry(what: string, deliver: (acknowledge: Acknowledge) => Delivered): Promise<Json> {
     const { scheduler } = this.#machine;
     return this.#request((resolve, reject) => {
       const answer = (refusal: Refusal | null, result: Json = null): void => {

@@ -53,8 +53,8 @@ export async function simulateFleet<T>(
   for (let seed = first; seed < first + seeds; seed++) {
     const world = new simulator.World(definition, seed, options);
     try {
-      const played = Promise.resolve(createSimulatedFleet(world)).then(scenario);
-      const value = await world.scheduler.run(Promise.race([played, world.failure]));
+      const scenarioResult = Promise.resolve(createSimulatedFleet(world)).then(scenario);
+      const value = await world.scheduler.run(Promise.race([scenarioResult, world.failure]));
       runs.push({ seed, value, crashes: world.crashes, duplicates: world.duplicates, elapsedMs: world.scheduler.timeline.now });
     } catch (cause) {
       const faults = `crashes: ${world.crashes}, duplicates: ${world.duplicates}`;
@@ -73,7 +73,7 @@ export async function simulateFleet<T>(
 function createSimulatedFleet(world: World): SimulatedFleet {
   const { scheduler } = world;
   type Client = SimulatedProcess['engine']['client'];
-  const ask = <T>(what: string, call: (client: Client) => Promise<T>): Promise<T> =>
+  const callFleet = <T>(what: string, call: (client: Client) => Promise<T>): Promise<T> =>
     scheduler.drive(
       `${what}()`,
       world.attempt(({ engine }) => call(engine.client)),
@@ -91,47 +91,47 @@ function createSimulatedFleet(world: World): SimulatedFleet {
     const needsKey = contract?.idempotency === 'id' && options?.name === undefined;
     return { key: key ?? (needsKey ? newKey() : undefined), ...trace, ...toSendOptions(options) };
   };
-  const unused = (): never => {
+  const rejectUnsupported = (): never => {
     throw new SkeinError('unsupported', 'a simulation signs its own approvals');
   };
   const access: MessageAccess = {
-    parts: (id) => ask('describe', (client) => client.access.parts(id)),
-    search: (query) => ask('find', (client) => client.access.search(query)),
-    read: (cursor, stop) => ask('stream', (client) => client.access.read(cursor, stop)),
+    parts: (id) => callFleet('describe', (client) => client.access.parts(id)),
+    search: (query) => callFleet('find', (client) => client.access.search(query)),
+    read: (cursor, stop) => callFleet('stream', (client) => client.access.read(cursor, stop)),
     deliver(to, name, data) {
       const key = newKey();
       return deliver('callback', (client) => client.access.deliver(to, name, data, key));
     },
-    approvals: unused,
-    decide: unused,
+    approvals: rejectUnsupported,
+    decide: rejectUnsupported,
   };
   const handle: Record<keyof SimulatedFleet, unknown> = {
-    ...messageMethods(access, unused),
+    ...messageMethods(access, rejectUnsupported),
     get now(): number {
       return world.now;
     },
     async send(contract: Contract, given: unknown, key?: string | SendOptions) {
-      const [data, own] = [contract.parse(given), keyFor(contract, key)];
-      return deliver('send', (client) => client.send(contract, data, own));
+      const [data, sendOptions] = [contract.parse(given), keyFor(contract, key)];
+      return deliver('send', (client) => client.send(contract, data, sendOptions));
     },
     async call(contract: Contract, given: unknown, key?: string | SendOptions) {
-      const [data, own] = [contract.parse(given), keyFor(contract, key)];
-      return deliver('call', (client) => client.call(contract, data, own));
+      const [data, sendOptions] = [contract.parse(given), keyFor(contract, key)];
+      return deliver('call', (client) => client.call(contract, data, sendOptions));
     },
     signal: (id: string, signal: string, data?: unknown, key = newKey()) =>
       deliver('signal', (client) => client.signal(id, signal, data, key)),
-    result: (id: string) => ask('result', (client) => client.result(id)),
-    isPending: (id: string) => ask('isPending', (client) => client.isPending(id)),
-    cancel: (id: string) => ask('cancel', (client) => client.cancel(id)),
-    settled: () => ask('settled', (client) => client.settled()),
-    status: () => ask('status', (client) => client.status()),
-    outputs: (after?: number, limit?: number) => ask('outputs', (client) => client.outputs(after, limit)),
-    deadLetters: () => ask('deadLetters', (client) => client.deadLetters()),
+    result: (id: string) => callFleet('result', (client) => client.result(id)),
+    isPending: (id: string) => callFleet('isPending', (client) => client.isPending(id)),
+    cancel: (id: string) => callFleet('cancel', (client) => client.cancel(id)),
+    settled: () => callFleet('settled', (client) => client.settled()),
+    status: () => callFleet('status', (client) => client.status()),
+    outputs: (after?: number, limit?: number) => callFleet('outputs', (client) => client.outputs(after, limit)),
+    deadLetters: () => callFleet('deadLetters', (client) => client.deadLetters()),
     retry(letter: string, options?: RetryOptions) {
       const key = newKey();
-      return ask('retry', (client) => client.retry(letter, options, key));
+      return callFleet('retry', (client) => client.retry(letter, options, key));
     },
-    approvals: () => ask('approvals', async () => world.approvals()),
+    approvals: () => callFleet('approvals', async () => world.approvals()),
     approve: (id: string) => scheduler.drive('approve()', world.decide(id, 'approve', '')),
     reject: (id: string, comment: string) => scheduler.drive('reject()', world.decide(id, 'reject', comment)),
     async advance(ms: number) {

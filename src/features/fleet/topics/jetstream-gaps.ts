@@ -25,7 +25,7 @@ export async function watchGaps(
   const initial = await streams.info(stream);
   const key = `${stream} ${initial.created}`; // a recreated stream repeats its sequence numbers
   let position = (await positions.get(key)) ?? (floor || Math.max(0, initial.state.first_seq - 1));
-  let listed: readonly number[] = [];
+  let deletedSequences: readonly number[] = [];
   await positions.advance(key, position);
 
   // Reports the deleted messages after `position` and up to `until` that are not in `read`. If the stream also has other subjects
@@ -38,14 +38,18 @@ export async function watchGaps(
     // sign of loss.
     if (isShared && config.retention !== 'limits') return;
     const end = isShared ? Math.min(until, state.first_seq - 1) : until;
-    const holes = isShared && config.max_msgs_per_subject <= 0 ? (state.num_deleted ?? 0) : 0;
-    if (holes > 0 && holes <= LISTED_MAX && (holes !== listed.length || listed[0]! < state.first_seq))
-      listed = (await streams.info(stream, { deleted_details: true })).state.deleted ?? [];
-    const inside = listed.filter((seq) => seq > Math.max(position, end) && seq <= until && !read.has(seq));
-    const count = Math.max(0, end - position) - [...read].filter((seq) => seq <= end).length + inside.length;
+    const deletedCount = isShared && config.max_msgs_per_subject <= 0 ? (state.num_deleted ?? 0) : 0;
+    if (
+      deletedCount > 0 &&
+      deletedCount <= LISTED_MAX &&
+      (deletedCount !== deletedSequences.length || deletedSequences[0]! < state.first_seq)
+    )
+      deletedSequences = (await streams.info(stream, { deleted_details: true })).state.deleted ?? [];
+    const deletedInRange = deletedSequences.filter((seq) => seq > Math.max(position, end) && seq <= until && !read.has(seq));
+    const count = Math.max(0, end - position) - [...read].filter((seq) => seq <= end).length + deletedInRange.length;
     if (count === 0) return;
-    const doubt = isShared ? ', and may have had other subjects' : '';
-    await reportGap(`${count} of the sequences ${position + 1} to ${until} were deleted before they were read${doubt}`);
+    const caveat = isShared ? ', and may have had other subjects' : '';
+    await reportGap(`${count} of the sequences ${position + 1} to ${until} were deleted before they were read${caveat}`);
   };
   const advance = async (sequences: readonly number[], until: number): Promise<void> => {
     if (until <= position) return;

@@ -38,11 +38,11 @@ export async function readJetStream(
   }
   for (let last = delivered.consumer_seq; !signal.aborted;) {
     session.onHealthy();
-    const answered = failIfStalled(session);
+    const cancelStallTimer = failIfStalled(session);
     const first = await consumer.next({ expires: POLL_MS });
     const [batch, more] = [first === null ? [] : [first], Math.min(first?.info.pending ?? 0, BATCH_MAX)];
     if (more > 0) for await (const one of await consumer.fetch({ max_messages: more, expires: POLL_MS })) batch.push(one);
-    answered();
+    cancelStallTimer();
     if (first === null) {
       await gaps.idle();
       continue;

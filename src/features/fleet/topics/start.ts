@@ -38,9 +38,9 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
     ...sources.map((one) => ({ ...identify(name, 'source', one), run: (how: Transfer) => runSource(one, how) })),
     ...sinks.map((one) => ({ ...identify(name, 'sink', one), run: (how: Transfer) => runSink(one, how) })),
   ];
-  const twice = connectors.find((one, i) => connectors.findIndex((other) => other.name === one.name) < i);
-  if (twice !== undefined)
-    throw new InvalidOptionError(`fleet ${name}: ${twice.label} has the name of another: give each its own "name"`);
+  const duplicate = connectors.find((one, i) => connectors.findIndex((other) => other.name === one.name) < i);
+  if (duplicate !== undefined)
+    throw new InvalidOptionError(`fleet ${name}: ${duplicate.label} has the name of another: give each its own "name"`);
   for (const connector of connectors) void keepConnected(connector, context, fleet);
   return {
     async readiness() {
@@ -97,10 +97,10 @@ async function runSession(
     while (describeActiveHalts(how.home, scopes).length > 0) await sleep(POLL_MS, undefined, { signal });
   };
   const defer: Transfer['defer'] = (close) => {
-    const quietly = (): void => void close().catch(() => {}); // the connection may be broken already
-    if (signal.aborted) quietly();
+    const closeIgnoringErrors = (): void => void close().catch(() => {}); // the connection may be broken already
+    if (signal.aborted) closeIgnoringErrors();
     signal.throwIfAborted();
-    signal.addEventListener('abort', quietly, { once: true });
+    signal.addEventListener('abort', closeIgnoringErrors, { once: true });
   };
   try {
     const { promise: failed, reject: fail } = Promise.withResolvers<never>();

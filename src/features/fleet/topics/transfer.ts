@@ -55,8 +55,9 @@ export async function runSource(source: Source, transfer: Transfer): Promise<voi
 export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
   const publish = await ('kafka' in sink ? kafkaPublisher(sink, transfer) : jetStreamPublisher(sink, transfer));
   const { orderingKey } = sink.contract;
-  const stop: ReportGap = (what) => Promise.reject(new Error(`${what}: give the sink a new "name" to continue without them`));
-  await readPages(transfer.fleet.log, sink, transfer, stop, async (page) => {
+  const failOnGap: ReportGap = (what) =>
+    Promise.reject(new Error(`${what}: give the sink a new "name" to continue without them`));
+  await readPages(transfer.fleet.log, sink, transfer, failOnGap, async (page) => {
     await transfer.unhalted();
     const records = page.map(({ message: { id, type, data, traceparent } }) => {
       const key = (orderingKey === null ? null : (data as Record<string, unknown>)[orderingKey]) ?? id;
@@ -71,12 +72,12 @@ function createDeliverer({ contract }: Source, { name, label, definition, fleet,
   // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its text is included only if no contract of the
   // fleet names a user or has encrypted fields. Erasure and encryption could not find those fields in a record that does not
   // match its contract.
-  const mayKeep = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
+  const mayStoreText = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
   const send = async ({ id, position, value, traceparent = '' }: TopicRecord): Promise<unknown> => {
     const [key, text] = [`${name}/${id}`, isUtf8(value) ? new TextDecoder().decode(value) : ''];
     const reject = (error: unknown): Promise<unknown> => {
-      const why = mayKeep ? errorMessage(error).toWellFormed() : `expected JSON that matches ${contract.type}`;
-      const kept = mayKeep && value.length <= KEPT_BYTES_MAX ? text : '';
+      const why = mayStoreText ? errorMessage(error).toWellFormed() : `expected JSON that matches ${contract.type}`;
+      const kept = mayStoreText && value.length <= KEPT_BYTES_MAX ? text : '';
       const problem = `${label}, ${position} is invalid: ${text === '' ? 'it is empty or not UTF-8' : why}`;
       return fleet.methods.send(
         InvalidRecord,
@@ -140,12 +141,12 @@ function readPages(
       if (outputs.length === 0) session.onHealthy();
       // An output's `follows` is the number expected before it, and `consume` throws if that is not its cursor. Set `follows` to
       // the output that was really read before, and report gaps here instead.
-      const joined = outputs.map((output, i) => ({ ...output, follows: outputs[i - 1]?.number ?? after }));
+      const contiguous = outputs.map((output, i) => ({ ...output, follows: outputs[i - 1]?.number ?? after }));
       for (const [i, { number, follows: deleted = number - 1 }] of outputs.entries()) {
-        const first = joined[i]!.follows + 1;
+        const first = contiguous[i]!.follows + 1;
         if (first <= deleted) await reportGap(`outputs ${first} to ${deleted} were deleted before they were read`);
       }
-      return joined;
+      return contiguous;
     },
     async acknowledge(name, number) {
       if (page.length > 0) await receive(page.splice(0));

@@ -56,11 +56,11 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
   const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
   const { subject, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
-  const [erased, inNodes] = await Promise.all([
+  const [erased, nodeResults] = await Promise.all([
     requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
     requests.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject }),
   ]);
-  const left = [...new Set([...erased, ...inNodes].flatMap(({ unreached }) => unreached))];
+  const left = [...new Set([...erased, ...nodeResults].flatMap(({ unreached }) => unreached))];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set(erased.flatMap((one) => one.blobs))];
   const outcome =
@@ -72,7 +72,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
     records: total('records'),
     journaled: total('journaled'),
     entries: total('entries'),
-    memories: new Set(inNodes.flatMap(({ memories }) => memories)).size,
+    memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
     unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
   };
@@ -135,23 +135,23 @@ async function stopWork(
   erasure: ErasureNote,
   waitMs: number,
 ): Promise<{ readonly subject: Subject; readonly open: readonly string[] }> {
-  const letters = new Set<string>();
+  const deadLetterIds = new Set<string>();
   const until = performance.now() + waitMs;
-  for (let quiet = -1; ;) {
-    const subject = await collectSubject(requests, partitions, erasure, letters);
+  for (let previousQuietCount = -1; ;) {
+    const subject = await collectSubject(requests, partitions, erasure, deadLetterIds);
     const stopped = await requests.all<Stopped, PartitionTask>(partitions, { do: 'stop', subject });
     const open = new Set(stopped.flatMap((one) => one.open));
     const dropped = stopped.flatMap((one) => one.letters);
-    for (const id of dropped) letters.add(id);
+    for (const id of dropped) deadLetterIds.add(id);
     const isQuiet = open.size + dropped.length === 0;
-    if (isQuiet && quiet === subject.message.length) return { subject, open: [] };
+    if (isQuiet && previousQuietCount === subject.message.length) return { subject, open: [] };
     if (open.size > 0 && performance.now() >= until) {
-      const message = [...new Set([...subject.message, ...letters])].filter((id) => !open.has(id));
+      const message = [...new Set([...subject.message, ...deadLetterIds])].filter((id) => !open.has(id));
       return { subject: { ...subject, message, state: [] }, open: [...open] };
     }
     // A user who keeps sending must not delay the erasure of their earlier data forever.
     if (isQuiet && performance.now() >= until + STOP_MS) return { subject, open: [] };
-    quiet = isQuiet ? subject.message.length : -1;
+    previousQuietCount = isQuiet ? subject.message.length : -1;
     if (open.size > 0) await sleep(POLL_MS);
   }
 }
@@ -164,11 +164,11 @@ async function collectSubject(
   requests: HolderRequests,
   partitions: Holders['partitions'],
   erasure: ErasureNote,
-  more: Iterable<string>,
+  extraMessageIds: Iterable<string>,
 ): Promise<Subject> {
   const links = await requests.all<Links, PartitionTask>(partitions, { do: 'links', user: erasure.user });
   const all = (kind: keyof Links): string[] => [...new Set(links.flatMap((one) => one[kind]))];
-  const own = new Set([...all('message'), ...more]);
+  const own = new Set([...all('message'), ...extraMessageIds]);
   return {
     ...erasure,
     message: [...own],

@@ -129,8 +129,8 @@ class PartitionEraser {
     await this.#rememberBlobs();
     // Record the erasure in the ledger before redacting the journal, so that the history verifies wherever a crash interrupts
     // this.
-    for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
-    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#record({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
+    for (const batch of batches(erased)) await this.#appendErasureEntry({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
+    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
     await this.#store.unindex([...this.#data.ids, ...this.#subject.cause]);
     // Each element of `parts` is three numbers that identify a journal row, followed by the positions of the parts to erase.
@@ -148,12 +148,12 @@ class PartitionEraser {
     await this.#remove(await this.#blobMarks());
     await this.#store.scrub();
     if (outcome === 'erased') {
-      const chosen = new Set([...message, ...cause, ...agent]);
+      const erasedIds = new Set([...message, ...cause, ...agent]);
       const links = await Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)));
       // If the user has sent a message since the erasure began, it may have written the same state again. In that case, keep the
       // links to states and to the new message.
-      const known = links.filter(({ key }) => chosen.has(key.split('/')[3]!));
-      const hasNewer = links.some(({ key }) => key.includes('/message/') && !chosen.has(key.split('/')[3]!));
+      const known = links.filter(({ key }) => erasedIds.has(key.split('/')[3]!));
+      const hasNewer = links.some(({ key }) => key.includes('/message/') && !erasedIds.has(key.split('/')[3]!));
       const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
       await this.#remove(hasNewer ? known : [...links, ...writers]);
     }
@@ -196,17 +196,19 @@ class PartitionEraser {
     const isOwn = await Promise.all(states.map((state) => this.#data.isOwnState(state)));
     const own = states.filter((_, i) => isOwn[i]);
     for (const { value } of own.flatMap(({ parts }) => parts)) this.#noteBlobs(value);
-    let left = own.map(({ owner }) => owner);
+    let remainingOwners = own.map(({ owner }) => owner);
     /* oxlint-disable no-await-in-loop -- in order, and polling */
-    for (const batch of batches(left, 100)) await this.#writer.apply({ do: 'erase', user, states: batch });
-    for (let polls = 0; left.length > 0 && polls < STATE_POLLS; polls++) {
+    for (const batch of batches(remainingOwners, 100)) await this.#writer.apply({ do: 'erase', user, states: batch });
+    for (let polls = 0; remainingOwners.length > 0 && polls < STATE_POLLS; polls++) {
       await sleep(polls);
       const stored = await Promise.all(
-        left.map((owner) => this.#store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })),
+        remainingOwners.map((owner) =>
+          this.#store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 }),
+        ),
       );
-      left = left.filter((_, i) => stored[i]!.length > 0);
+      remainingOwners = remainingOwners.filter((_, i) => stored[i]!.length > 0);
     }
-    for (const owner of left)
+    for (const owner of remainingOwners)
       this.#unreached.add(`a newer message is using a state of the agent ${stateAgent(owner)}: erase the user once more`);
     for (const hash of this.#subject.state)
       if (await this.#data.isShared(hash)) {
@@ -215,7 +217,7 @@ class PartitionEraser {
         this.#unreached.add(`${what} was also written by messages of others, so it and their history may quote the user`);
       }
     /* oxlint-enable no-await-in-loop */
-    return own.length - left.length;
+    return own.length - remainingOwners.length;
   }
 
   /**
@@ -251,7 +253,7 @@ class PartitionEraser {
       await this.#writer.apply({ do: 'erase', user: this.#subject.user, records: batch.map(({ table, key }) => [table, key]) }); // oxlint-disable-line no-await-in-loop -- in order
   }
 
-  #record(body: object): Promise<unknown> {
+  #appendErasureEntry(body: object): Promise<unknown> {
     return this.#writer.apply({ do: 'erase', user: this.#subject.user, entry: { kind: 'erasure', body: body as Json } });
   }
 

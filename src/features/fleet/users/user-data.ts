@@ -79,7 +79,7 @@ export class UserData {
   readonly #states: ReadonlySet<string>;
   /** Caches, by owner, whether a state is linked to the user. */
   readonly #isLinked = new Map<string, boolean>();
-  readonly #mentioned: Set<string>;
+  readonly #relevantIds: Set<string>;
 
   /** `fields` maps a contract type to the field that names the user. */
   constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
@@ -87,7 +87,7 @@ export class UserData {
     this.ids = new Set(subject.message);
     this.#causes = new Set(subject.cause);
     this.#states = new Set(subject.state);
-    this.#mentioned = new Set([...subject.message, ...subject.cause]);
+    this.#relevantIds = new Set([...subject.message, ...subject.cause]);
   }
 
   /** The key of the index record with which an erasure persists `hasUnindexed`. */
@@ -107,7 +107,7 @@ export class UserData {
       for await (const write of scanRecords(this.#store, table)) {
         // Skip a flow record that mentions no known id, since a text search is cheaper than parsing. Only the host's records can
         // name the user without such an id.
-        if (write.room === FLOW_ACTOR && this.#mentioned.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
+        if (write.room === FLOW_ACTOR && this.#relevantIds.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
         const relation = this.relationToUser({ write, index: 0 });
         if (relation !== null) yield [write, relation];
       }
@@ -116,7 +116,7 @@ export class UserData {
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
     for await (const part of this.#states.size === 0 ? [] : scanRecords(this.#store, [FLOW_ACTOR, STATE_TABLE]))
-      if (this.#isState(part)) found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
+      if (this.#isLinkedState(part)) found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
     return Array.from(found, ([owner, parts]) => ({ owner, parts }));
   }
 
@@ -138,11 +138,11 @@ export class UserData {
   /** The rows of the journal that contain data of the user. */
   async *rows(): AsyncGenerator<JournalRow> {
     const { cipher } = this.#store;
-    const mentions = mentionTest(this.#mentioned, [this.#subject.user]);
+    const mentions = mentionTest(this.#relevantIds, [this.#subject.user]);
     const hasState = (row: JournalRow): boolean =>
       this.#states.size > 0 &&
       asBuffer(row.writes).includes(STATE_WRITE) &&
-      unpackWrites(row.writes).some((write) => this.#isState(write));
+      unpackWrites(row.writes).some((write) => this.#isLinkedState(write));
     const types = Object.keys(this.#fields);
     // Detects a commit that received a contract with a user field, but wrote nothing to the user index.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
@@ -152,11 +152,11 @@ export class UserData {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
-        const known = this.ids.size;
+        const idCountBefore = this.ids.size;
         // How an input or write relates to the user, or null if it does not. If it has an envelope that names the user, that
         // message's id is added to `ids`.
         const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
-        this.hasUnindexed ||= this.ids.size > known && !asBuffer(row.writes).includes(this.#subject.user);
+        this.hasUnindexed ||= this.ids.size > idCountBefore && !asBuffer(row.writes).includes(this.#subject.user);
         if (matches.length > 0) yield row;
       }
   }
@@ -171,7 +171,7 @@ export class UserData {
     readonly body: Json;
     readonly relation: Relation;
   }> {
-    for await (const page of this.#store.entries(mentionTest(this.#mentioned)))
+    for await (const page of this.#store.entries(mentionTest(this.#relevantIds)))
       for (const { index, header, body: bytes } of page) {
         const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
         const relation = this.#relationTo(idsOfEntry(body));
@@ -181,17 +181,17 @@ export class UserData {
   }
 
   relationToUser(content: JournalPartContent): Relation | null {
-    if ('write' in content && this.#isState(content.write)) return 'own';
+    if ('write' in content && this.#isLinkedState(content.write)) return 'own';
     // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
     const envelope = findEnvelope(content);
     if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope))
-      for (const set of [this.ids, this.#mentioned]) set.add(envelope.id);
+      for (const set of [this.ids, this.#relevantIds]) set.add(envelope.id);
     return this.#relationTo(idsOfContent(content));
   }
 
   #isMentionedIn({ key, value }: StoredWrite): boolean {
-    for (const id of this.#mentioned) if (key.includes(id) || value.includes(id)) return true;
+    for (const id of this.#relevantIds) if (key.includes(id) || value.includes(id)) return true;
     return false;
   }
 
@@ -209,7 +209,7 @@ export class UserData {
     return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
   }
 
-  #isState(write: RecordWrite): boolean {
+  #isLinkedState(write: RecordWrite): boolean {
     if (write.table !== STATE_TABLE || write.room !== FLOW_ACTOR || this.#states.size === 0) return false;
     const owner = stateRecordOwner(write);
     if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashStateOwner(owner)));

@@ -151,11 +151,11 @@ export class AgentQueue {
   }
 
   /** Frees the slot of a run. After a halt only one message at a time tries again, with exponential backoff. */
-  end(key: string, how: RunHealth, now: number): void {
-    this.breaker.end(this.#permits.get(key)!, how === 'worked' || how === 'failed' ? how === 'worked' : null, now);
+  end(key: string, health: RunHealth, now: number): void {
+    this.breaker.end(this.#permits.get(key)!, health === 'worked' || health === 'failed' ? health === 'worked' : null, now);
     this.#permits.delete(key);
     if (this.#haltedMs === 0) this.#pausedUntil = 0;
-    if (how !== 'halted') this.#haltedMs = 0;
+    if (health !== 'halted') this.#haltedMs = 0;
     else if (now >= this.#pausedUntil) {
       this.#haltedMs = Math.min(HALTED_MS_MAX, Math.max(HALTED_MS, this.#haltedMs * 2));
       this.#pausedUntil = now + this.#haltedMs;
@@ -210,10 +210,11 @@ export class AgentQueue {
 
   /** Applies the shared limits and the rate limit. If one refuses, the circuit breaker's permit is returned. */
   #takeLimits(key: string, permit: number, now: number, isResumed: boolean): boolean {
-    const isShared = this.#shared?.take(this.agent, this.running, isResumed, now, this.#priorities.get(key) ?? 0) !== false;
-    const waitMs = !isShared || isResumed ? 0 : (this.rate?.take(now) ?? 0);
+    const isAllowedByNode =
+      this.#shared?.take(this.agent, this.running, isResumed, now, this.#priorities.get(key) ?? 0) !== false;
+    const waitMs = !isAllowedByNode || isResumed ? 0 : (this.rate?.take(now) ?? 0);
     if (waitMs > 0) this.#limitedUntil = now + waitMs;
-    if (isShared && waitMs === 0) return true;
+    if (isAllowedByNode && waitMs === 0) return true;
     this.breaker.end(permit, null, now);
     return false;
   }

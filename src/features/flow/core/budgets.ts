@@ -194,7 +194,7 @@ export class Budgets {
     }
     if (!this.#limits.has(agent) || this.#metered.has(agent)) return false;
     return [agent, WHOLE].some(
-      (accountName) => this.#accounts.get(accountName)?.exhausted === true || this.#isSpentElsewhere(accountName, now, out),
+      (accountName) => this.#accounts.get(accountName)?.exhausted === true || this.#isBlockedClusterWide(accountName, now, out),
     );
   }
 
@@ -209,7 +209,7 @@ export class Budgets {
       const account = this.#accounts.get(accountName);
       if (account?.limit == null) return true;
       return (
-        canAfford(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(accountName, now, out, wanted)
+        canAfford(budgetStatus(account as unknown as Json), wanted) && !this.#isBlockedClusterWide(accountName, now, out, wanted)
       );
     };
     if (!fits(agent) || !fits(WHOLE)) return false;
@@ -251,8 +251,10 @@ export class Budgets {
 
   /** The first reservation of an item, or null. */
   firstReservation(itemKey: string): Reservation | null {
-    const [held] = this.#reservations.get(itemKey)?.values() ?? [];
-    return held === undefined ? null : { usd: held.nanoUsd / NANO, renewsAt: held.renewsAt, isWhole: held.isWhole };
+    const [reservation] = this.#reservations.get(itemKey)?.values() ?? [];
+    return reservation === undefined
+      ? null
+      : { usd: reservation.nanoUsd / NANO, renewsAt: reservation.renewsAt, isWhole: reservation.isWhole };
   }
 
   /** Releases the item's reservation for the operation `at`, or all of its reservations. */
@@ -301,7 +303,7 @@ export class Budgets {
    * subtracted, because they may go unused; `admit` makes the step wait for them instead.
    */
   #affordable(agent: string, usd: number, now: Millis): Reservation {
-    let most: Reservation = { usd, renewsAt: null, isWhole: false };
+    let granted: Reservation = { usd, renewsAt: null, isWhole: false };
     for (const accountName of this.#metered.has(agent) ? [agent, WHOLE] : []) {
       const account = this.#accounts.get(accountName);
       if (account?.limit?.usd === undefined) continue;
@@ -309,9 +311,9 @@ export class Budgets {
       const { used } = this.#shared?.total(accountName, limit, now) ?? budgetStatus(account as unknown as Json);
       const left = Math.max(0, toAmount(limit).nanoUsd - toAmount(used).nanoUsd) / NANO;
       const renewsAt = limit.perMs === undefined ? null : now - (now % limit.perMs) + limit.perMs;
-      if (left < most.usd) most = { usd: left, renewsAt, isWhole: used.usd === 0 };
+      if (left < granted.usd) granted = { usd: left, renewsAt, isWhole: used.usd === 0 };
     }
-    return most;
+    return granted;
   }
 
   #reserve(agent: string, amount: Amount, out: Effects): void {
@@ -323,7 +325,7 @@ export class Budgets {
   }
 
   /** In a cluster: whether the spending of all partitions together blocks this account. If so, sets a timer to check again. */
-  #isSpentElsewhere(accountName: string, now: Millis, out: Effects, wanted?: Spend): boolean {
+  #isBlockedClusterWide(accountName: string, now: Millis, out: Effects, wanted?: Spend): boolean {
     const limit = this.#limits.get(accountName) ?? null;
     const until = limit === null ? null : (this.#shared?.pausedUntil(accountName, limit, now, wanted) ?? null);
     if (until === null) return false;
@@ -367,11 +369,11 @@ export function coversReservations(status: BudgetStatus): boolean {
 }
 
 function remainingAmount({ limit, used, reserved }: BudgetStatus): Amount {
-  const [most, taken] = [
+  const [maximum, taken] = [
     toAmount({ tokens: Infinity, usd: Infinity, ...limit }),
     addAmounts(toAmount(used), toAmount(reserved ?? {})),
   ];
-  return { tokens: most.tokens - taken.tokens, nanoUsd: most.nanoUsd - taken.nanoUsd };
+  return { tokens: maximum.tokens - taken.tokens, nanoUsd: maximum.nanoUsd - taken.nanoUsd };
 }
 
 export function toAmount({ tokens = 0, usd = 0 }: Spend): Amount {

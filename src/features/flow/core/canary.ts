@@ -116,14 +116,14 @@ export class Canary {
     const release = this.#release;
     if (release.state !== 'trying' || (version !== null && version !== release.edition)) return null;
     const side = version === null ? 'now' : 'next';
-    const one = release[side];
+    const previous = release[side];
     const [failed, late] = [Number(ms === null), Number(isFirst && ms !== null && this.#slo !== null && ms > this.#slo)];
     const tally: Tally = {
-      tried: one.tried + Number(isFirst),
-      failed: one.failed + (isFirst ? failed : 0),
-      ended: one.ended + Number(isLast),
-      given_up: one.given_up + (isLast ? failed : 0),
-      late: one.late + late,
+      tried: previous.tried + Number(isFirst),
+      failed: previous.failed + (isFirst ? failed : 0),
+      ended: previous.ended + Number(isLast),
+      given_up: previous.given_up + (isLast ? failed : 0),
+      late: previous.late + late,
     };
     this.#release = { ...release, [side]: tally };
     const isFault = side === 'next' && failed + late > 0;
@@ -196,14 +196,14 @@ export function fleetVerdict(
  */
 export function fleetStep({ costMax }: CanaryPlan, releases: readonly (Release | null)[]): { share: number; why: string } | null {
   const known = releases.filter((one) => one !== null);
-  const [ahead] = known.toSorted((a, b) => b.share - a.share);
-  if (ahead?.state === 'promoted') return ahead;
-  if (ahead === undefined || known.some(({ asked }) => asked !== ahead.asked)) return null;
-  if (known.some(({ share }) => share < ahead.share)) return ahead; // some partitions have missed the last increase
+  const [furthest] = known.toSorted((a, b) => b.share - a.share);
+  if (furthest?.state === 'promoted') return furthest;
+  if (furthest === undefined || known.some(({ asked }) => asked !== furthest.asked)) return null;
+  if (known.some(({ share }) => share < furthest.share)) return furthest; // some partitions have missed the last increase
   if (known.length < releases.length || judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')) return null;
   const { failed, tried } = sumTallies(known.map(({ next }) => next));
-  const why = `no worse at ${ahead.share} % on all partitions: ${failed} of ${tried} first attempts failed`;
-  return { share: ahead.share < HALF ? HALF : 100, why };
+  const why = `no worse at ${furthest.share} % on all partitions: ${failed} of ${tried} first attempts failed`;
+  return { share: furthest.share < HALF ? HALF : 100, why };
 }
 
 /** Judges the summed counts of releases that have the same share. */

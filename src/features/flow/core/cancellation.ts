@@ -68,10 +68,10 @@ export class Cancellation {
       for (const callee of work.leaveCalls(item, undefined, out)) items.push(callee);
       work.waits.clear(item, context.now, out);
       work.items.save(item);
-      const isElsewhere = record.remote !== undefined && record.unsent === undefined;
+      const isRemote = record.remote !== undefined && record.unsent === undefined;
       if (record.remote === undefined) work.event(item, 'cancelled', {}, out);
       if (record.running) out.cancel(key);
-      else if (isElsewhere) work.partition!.streams.send(record.remote!, { is: 'cancel-item', key }, out);
+      else if (isRemote) work.partition!.streams.send(record.remote!, { is: 'cancel-item', key }, out);
       else {
         work.withdraw(item, context.now, out);
         this.stopped(item, context, out);
@@ -96,8 +96,9 @@ export class Cancellation {
   stopped(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
-    const wasHeld = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
-    if (record.run === undefined || wasHeld || !this.compensates(record.agent)) return this.end(item, null, context, out);
+    const wasAwaitingApproval = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
+    if (record.run === undefined || wasAwaitingApproval || !this.compensates(record.agent))
+      return this.end(item, null, context, out);
     // Queue a fresh attempt for the compensations: `before` discounts the earlier failures, and `from: 0` removes any retry
     // delay.
     Object.assign(record, { compensating: true, awaitsCallees: true, before: item.failures, refusal: undefined, from: 0 });
@@ -112,11 +113,11 @@ export class Cancellation {
     const work = this.#work;
     const { record } = item;
     const { recovery } = work;
-    const isHere = record.remote === undefined && record.deferred === undefined;
-    const isOwned = record.owner !== undefined || (isHere && recovery.retained.get(item.key) !== undefined);
+    const isLocal = record.remote === undefined && record.deferred === undefined;
+    const isOwned = record.owner !== undefined || (isLocal && recovery.retained.get(item.key) !== undefined);
     // If the caller repeats the call, work that was compensated must start from the beginning, under new idempotency keys.
-    if (isOwned && isHere && outcome?.value === true) recovery.restart(item, context.nextId(), out);
-    const keepsLog = isOwned && isHere;
+    if (isOwned && isLocal && outcome?.value === true) recovery.restart(item, context.nextId(), out);
+    const keepsLog = isOwned && isLocal;
     if (keepsLog) {
       const { compensating: _, ...progress } = pickProgress(record);
       recovery.retain(item, { progress }, out);

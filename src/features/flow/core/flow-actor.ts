@@ -131,9 +131,9 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     this.#work = new Workload(options);
     this.#runs = new Runs(this.#work);
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
-    const open = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
+    const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
     const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
-    this.contracts = [...open, ...commands, ...this.#work.contracts.values()];
+    this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void {
@@ -371,13 +371,13 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const { id, time, correlation, causation, approvals, subject } = envelope;
     const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
-    const isOwn = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
+    const isFromFlowActor = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
     const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
     // Index the message under its user now, because the journal keeps an input even if it is rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
-    if (user !== undefined && !isOwn) linkToUser(user, 'message', id, out);
+    if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
     // A gated message must arrive under its own contract, not wrapped. Messages between agents are not accepted from outside.
-    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
+    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor)
       return out.answer({
         refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
       });
@@ -387,36 +387,39 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
     const offerers = work.offerers.get(type);
     if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
-    const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
+    const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
-    const digest = isOwn ? null : idempotencyKeyDigest(contract!, envelope);
+    const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
     // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
-    if (!isOwn) work.trackInput(correlation, context.now);
+    if (!isFromFlowActor) work.trackInput(correlation, context.now);
     const person = sendingPerson(envelope, address);
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
     const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
-    const [, only] = envelope.audience.split(`/${FLOW_ACTOR}/`);
-    const sender = options?.from ?? (only === undefined && namesSenders === true ? from : undefined);
+    const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
+    const sender = options?.from ?? (retriedAgent === undefined && namesSenders === true ? from : undefined);
     const source = sender === undefined ? envelope.source : work.agentAddress(sender);
-    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn ? userFromSession(envelope) : pickUser(options ?? {})) };
+    const inherited = {
+      ...unpackTrace(envelope.traceparent),
+      ...(isFromFlowActor ? userFromSession(envelope) : pickUser(options ?? {})),
+    };
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
-    if (only === undefined) {
+    if (retriedAgent === undefined) {
       const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
-      if (!isOwn) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
+      if (!isFromFlowActor) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
-      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey, options }, context, out);
+      return work.route(message, { from, only: to, resultId: isFromFlowActor ? undefined : id, inputKey, options }, context, out);
     }
-    if (work.lines.has(only))
-      return work.recovery.retry(only, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
+    if (work.lines.has(retriedAgent))
+      return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
     work.recovery.storeDeadLetter(
-      only,
+      retriedAgent,
       message,
-      { reason: 'not-found', detail: `this flow no longer has an agent ${only}` },
+      { reason: 'not-found', detail: `this flow no longer has an agent ${retriedAgent}` },
       null,
       context,
       out,

@@ -339,9 +339,9 @@ export class Items {
       this.#byInputKey.delete(inputKeyDigest(inputKey));
       for (const other of this.forMessage(item.id)) this.setInputKey(other, other.record.inputKey);
     }
-    const group = this.#byCorrelation.get(correlation);
-    if (group instanceof Set) group.delete(item);
-    if (!(group instanceof Set) || group.size === 0) this.#byCorrelation.delete(correlation);
+    const sameInput = this.#byCorrelation.get(correlation);
+    if (sameInput instanceof Set) sameInput.delete(item);
+    if (!(sameInput instanceof Set) || sameInput.size === 0) this.#byCorrelation.delete(correlation);
   }
 
   /** Writes each changed record once. */
@@ -366,9 +366,9 @@ export class Items {
   #index(item: Item): void {
     const { correlation } = item.record;
     this.#byKey.set(item.key, item);
-    const group = this.#byCorrelation.get(correlation);
-    if (group instanceof Set) group.add(item);
-    else this.#byCorrelation.set(correlation, group === undefined ? item : new Set([group, item]));
+    const sameInput = this.#byCorrelation.get(correlation);
+    if (sameInput instanceof Set) sameInput.add(item);
+    else this.#byCorrelation.set(correlation, sameInput === undefined ? item : new Set([sameInput, item]));
   }
 }
 

@@ -12,7 +12,7 @@ export const KEY_BUDGET_TABLE = 'key-budget';
 
 /** Stands for no limit, because records hold only finite numbers. */
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
-const LEAST: Amount = { tokens: 1, nanoUsd: 1 };
+const SMALLEST_AMOUNT: Amount = { tokens: 1, nanoUsd: 1 };
 
 export interface KeyAccount {
   readonly used: Amount;
@@ -37,13 +37,13 @@ export function computeAllowance(
   slots: number,
   wanted: Amount = ZERO,
 ): Amount | null {
-  const [limit, taken] = [toAmount(budget), held.reduce(addAmounts, used)];
+  const [limit, committed] = [toAmount(budget), held.reduce(addAmounts, used)];
   const share = (field: keyof Amount, isLimited: boolean): number => {
-    const [left, needed] = [limit[field] - taken[field], Math.max(1, wanted[field])];
+    const [left, needed] = [limit[field] - committed[field], Math.max(1, wanted[field])];
     return isLimited ? (left < needed ? 0 : Math.max(needed, Math.floor(left / slots))) : UNLIMITED;
   };
   const allowance = { tokens: share('tokens', budget.tokens !== undefined), nanoUsd: share('nanoUsd', budget.usd !== undefined) };
-  return covers(allowance, LEAST) ? allowance : null;
+  return covers(allowance, SMALLEST_AMOUNT) ? allowance : null;
 }
 
 /** Whether an allowance is above zero, and at least `wanted`. */

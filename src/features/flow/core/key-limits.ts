@@ -67,7 +67,7 @@ export function awaitsAllowance({ record }: Item): boolean {
 }
 
 export class KeyLimits {
-  readonly #work: Lifecycle;
+  readonly #lifecycle: Lifecycle;
   readonly #permits = new Map<string, Permit>();
   readonly #groups = new Map<string, Group>();
   #order = 0;
@@ -77,7 +77,7 @@ export class KeyLimits {
   #requesting: Item | null = null;
 
   constructor(work: Lifecycle) {
-    this.#work = work;
+    this.#lifecycle = work;
   }
 
   load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
@@ -96,8 +96,8 @@ export class KeyLimits {
     const { record } = item;
     if (record.limitKey === undefined || record.permit === 'granted') return true;
     record.permit = 'asked';
-    this.#work.items.save(item);
-    this.#work.queueFor(item).suspended += 1;
+    this.#lifecycle.items.save(item);
+    this.#lifecycle.queueFor(item).suspended += 1;
     this.#requesting = item;
     this.#sendToKeyOwner(
       item,
@@ -133,13 +133,13 @@ export class KeyLimits {
       return true;
     }
     record.wanted = wanted;
-    this.#work.items.save(item);
+    this.#lifecycle.items.save(item);
     return false;
   }
 
   spend(item: Item, spend: Spend, now: Millis, out: Effects): void {
     const { record } = item;
-    if (record.limitKey === undefined || this.#work.queueFor(item).agent.perKey?.budget === undefined) return;
+    if (record.limitKey === undefined || this.#lifecycle.queueFor(item).agent.perKey?.budget === undefined) return;
     if (record.allowance !== undefined) record.allowance = subtractAmount(record.allowance, toAmount(spend));
     this.#sendToKeyOwner(item, { do: 'spend', amount: { ...toAmount(spend) } }, now, out);
   }
@@ -148,10 +148,10 @@ export class KeyLimits {
   release(item: Item, now: Millis, out: Effects): void {
     const { record } = item;
     if (record.permit === undefined) return;
-    if (record.permit === 'asked') this.#work.queueFor(item).suspended -= 1;
+    if (record.permit === 'asked') this.#lifecycle.queueFor(item).suspended -= 1;
     record.permit = undefined;
     if (record.allowance !== undefined) record.allowance = item.reserved = undefined;
-    this.#work.items.save(item);
+    this.#lifecycle.items.save(item);
     this.#sendToKeyOwner(item, { do: 'release' }, now, out);
   }
 
@@ -162,8 +162,11 @@ export class KeyLimits {
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
       const { priority, needsRate, wanted } = transfer;
-      const place = { ...(from !== undefined && { from }), ...(wanted && { wanted }) };
-      this.#save(this.#add({ item, group, ...place, priority, order: this.#order + 1, needsRate, isGranted: false }), out);
+      const optionalFields = { ...(from !== undefined && { from }), ...(wanted && { wanted }) };
+      this.#save(
+        this.#add({ item, group, ...optionalFields, priority, order: this.#order + 1, needsRate, isGranted: false }),
+        out,
+      );
     } else if (transfer.do === 'spend') this.#useBudget(group, permit, transfer.amount, now, out);
     else if (permit === undefined) return;
     else if (transfer.do === 'release') this.#remove(permit, out);
@@ -175,7 +178,7 @@ export class KeyLimits {
   grant(name: string, now: Millis, out: Effects): void {
     const group = this.#getOrCreateGroup(name);
     const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitsForGroup(name) ?? {};
-    const renewal = this.#renew(name, now, out);
+    const renewal = this.#renewBudget(name, now, out);
     let wakesAt = group.arrivalAt;
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
@@ -201,12 +204,12 @@ export class KeyLimits {
       }
       group.waiting.shift();
       permit.isGranted = true;
-      this.#count(permit, 1);
+      this.#countGranted(permit, 1);
       this.#save(permit, out);
       const { item, from, allowance } = permit;
       if (from === undefined) this.#applyGrant(item, allowance);
       else
-        this.#work.partition!.streams.send(
+        this.#lifecycle.partition!.streams.send(
           from,
           { is: 'permit', do: 'grant', item, group: name, ...(allowance && { allowance }) },
           out,
@@ -220,11 +223,11 @@ export class KeyLimits {
   }
 
   #sendToKeyOwner(item: Item, request: Pick<PermitTransfer, 'do'> & Record<string, Json>, now: Millis, out: Effects): void {
-    const { partition } = this.#work;
+    const { partition } = this.#lifecycle;
     const { agent, limitKey } = item.record;
     const transfer = { is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer;
     const to =
-      partition === undefined ? undefined : hashToPartition(partition.layout, this.#work.queueFor(item).agent, limitKey!);
+      partition === undefined ? undefined : hashToPartition(partition.layout, this.#lifecycle.queueFor(item).agent, limitKey!);
     if (to === partition?.number) this.receive(transfer, undefined, now, out);
     else partition!.streams.send(to!, transfer, out);
   }
@@ -233,7 +236,7 @@ export class KeyLimits {
    * Resets the group's spending if its budget window has ended, or the budget no longer exists. Returns the time of the next
    * reset.
    */
-  #renew(name: string, now: Millis, out: Effects): Millis {
+  #renewBudget(name: string, now: Millis, out: Effects): Millis {
     const [group, budget] = [this.#getOrCreateGroup(name), this.#limitsForGroup(name)?.budget];
     if (group.account === null) return Infinity;
     const renewal = budget === undefined ? now : renewsAt(group.account, budget);
@@ -244,7 +247,7 @@ export class KeyLimits {
   }
 
   #useBudget(name: string, permit: Permit | undefined, amount: Amount, now: Millis, out: Effects): void {
-    this.#renew(name, now, out);
+    this.#renewBudget(name, now, out);
     const group = this.#getOrCreateGroup(name);
     group.account = { used: addAmounts(group.account?.used ?? ZERO, amount), at: now };
     out.put(KEY_BUDGET_TABLE, name, group.account as unknown as Json);
@@ -254,13 +257,13 @@ export class KeyLimits {
   }
 
   #applyGrant(key: string, allowance: Amount | undefined): void {
-    const item = this.#work.items.get(key);
+    const item = this.#lifecycle.items.get(key);
     if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
     item.record.permit = 'granted';
     if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
-    this.#work.items.save(item);
-    this.#work.queueFor(item).suspended -= 1;
-    if (item !== this.#requesting) this.#work.requeue(item);
+    this.#lifecycle.items.save(item);
+    this.#lifecycle.queueFor(item).suspended -= 1;
+    if (item !== this.#requesting) this.#lifecycle.requeue(item);
   }
 
   #useRate(permit: Permit, now: Millis, out: Effects): void {
@@ -278,20 +281,20 @@ export class KeyLimits {
     const { waiting } = this.#getOrCreateGroup(permit.group);
     this.#permits.set(permit.item, permit);
     this.#order = Math.max(this.#order, permit.order);
-    if (permit.isGranted) this.#count(permit, 1);
+    if (permit.isGranted) this.#countGranted(permit, 1);
     else waiting.splice(waiting.findLastIndex((one) => isBefore(one, permit)) + 1, 0, permit);
     return permit;
   }
 
   #remove(permit: Permit, out: Effects): void {
     const { waiting } = this.#getOrCreateGroup(permit.group);
-    if (permit.isGranted) this.#count(permit, -1);
+    if (permit.isGranted) this.#countGranted(permit, -1);
     else waiting.splice(waiting.indexOf(permit), 1);
     this.#permits.delete(permit.item);
     out.put(PERMIT_TABLE, permit.item, null);
   }
 
-  #count(permit: Permit, by: number): void {
+  #countGranted(permit: Permit, by: number): void {
     const group = this.#getOrCreateGroup(permit.group);
     if (by > 0) group.granted.add(permit);
     else group.granted.delete(permit);
@@ -309,7 +312,7 @@ export class KeyLimits {
   }
 
   #limitsForGroup(group: string): KeyLimit | undefined {
-    return this.#work.lines.get(group.slice(0, group.indexOf('/')))?.agent.perKey;
+    return this.#lifecycle.lines.get(group.slice(0, group.indexOf('/')))?.agent.perKey;
   }
 }
 

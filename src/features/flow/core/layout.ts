@@ -51,8 +51,8 @@ export function owningPartition(layout: Layout, agent: Receiver, orderingKey: st
  * the broker, the system agent that hands requests to shards, has `regions`. For any other agent the result is undefined.
  */
 export function placementAgent({ regions }: FlowAgent, type: string, data: Json): string | undefined {
-  const known = regions?.[type];
-  return known?.find(([region]) => known.length === 1 || region === readLabel(data, 'region'))?.[1];
+  const regionAgents = regions?.[type];
+  return regionAgents?.find(([region]) => regionAgents.length === 1 || region === readLabel(data, 'region'))?.[1];
 }
 
 /** A field of a message's data as a string, or undefined if it is missing or not a string, number or boolean. */

@@ -54,7 +54,7 @@ export class Partition {
   forward(
     to: number,
     message: FlowMessage,
-    about: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'callers' | 'followed' | 'options'>,
+    fields: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'callers' | 'followed' | 'options'>,
     out: Effects,
   ): void {
     const { type, correlation, source } = message;
@@ -64,7 +64,7 @@ export class Partition {
     const root = this.spans.sent(correlation, to);
     this.streams.send(
       to,
-      { is: 'message', type, message: encodeMessageRecord({ ...message, source: relative }), root, ...about },
+      { is: 'message', type, message: encodeMessageRecord({ ...message, source: relative }), root, ...fields },
       out,
     );
   }

@@ -23,22 +23,22 @@ import { pickUser, userSession } from './users.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
-  readonly #work: Lifecycle;
+  readonly #lifecycle: Lifecycle;
   /**
    * The callers that will not repeat any call, each with the other partitions that retain its callees. `flush` deletes what is
    * retained for them.
    */
-  readonly #released: (readonly [owner: string, partitions: readonly number[]])[] = [];
+  readonly #releasedOwners: (readonly [owner: string, partitions: readonly number[]])[] = [];
 
   constructor(work: Lifecycle) {
-    this.#work = work;
+    this.#lifecycle = work;
   }
 
   /**
    * Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request back to the broker instead.
    */
   failPermanently(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
-    const work = this.#work;
+    const work = this.#lifecycle;
     const { record, message } = item;
     if (record.agent === TOOL_AGENT && refusal.reason === 'denied' && this.decline(item, refusal, context, out)) return;
     if (message === null) {
@@ -57,12 +57,12 @@ export class Recovery {
     work.event(item, isHandedBack ? 'failed' : 'dead-letter', { detail: refusal.detail, error, step }, out);
     work.dropOperations(item, context, out);
     work.onWithdrawn(item, out);
-    const about = {
+    const retainedFields = {
       ...(letter && { letter }),
       message: { causation: message.causation, ...pickUser(message) },
       ...(isMismatch === true ? { isMismatch } : {}),
     };
-    this.retain(item, { ...about, progress: pickProgress(record) }, out);
+    this.retain(item, { ...retainedFields, progress: pickProgress(record) }, out);
     work.remove(item, true, context.now, out);
     work.reportEnding(
       item,
@@ -79,8 +79,8 @@ export class Recovery {
   decline(item: Item, refusal: Refusal, context: Context, out: ColdEffects): boolean {
     const { agent, type, caller, origin, owner, log } = item.record;
     if (log !== undefined || (caller === undefined && (origin === undefined || owner === undefined))) return false;
-    this.#work.event(item, 'cancelled', { detail: refusal.detail }, out);
-    this.#work.finish(item, { error: handlerFailure(agent, type, refusal) }, context, out);
+    this.#lifecycle.event(item, 'cancelled', { detail: refusal.detail }, out);
+    this.#lifecycle.finish(item, { error: handlerFailure(agent, type, refusal) }, context, out);
     return true;
   }
 
@@ -96,7 +96,7 @@ export class Recovery {
     context: Context,
     out: ColdEffects,
   ): Id {
-    const work = this.#work;
+    const work = this.#lifecycle;
     const { type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
     if (message.user !== undefined) linkToUser(message.user, 'message', letter, out);
@@ -109,8 +109,8 @@ export class Recovery {
       session: userSession(message),
     };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
-    const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
-    const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...more });
+    const extraFields = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
+    const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...extraFields });
     out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnose(item));
     this.#recordFailure(agent, message, refusal, item, context.now, out);
     return letter;
@@ -123,14 +123,23 @@ export class Recovery {
     item: Item | null,
     now: Millis,
     out: ColdEffects,
-    more: Record<string, Json> = {},
+    extraFields: Record<string, Json> = {},
   ): void {
     const { id, type } = message;
-    this.#work.series.advance(agent, now, out);
-    out.put('count', agent, this.#work.counters.add(agent, 'given_up') as unknown as Json);
+    this.#lifecycle.series.advance(agent, now, out);
+    out.put('count', agent, this.#lifecycle.counters.add(agent, 'given_up') as unknown as Json);
     const thrown = item?.record.failure === undefined ? {} : { error: item.record.failure.error };
     const ids = sampledIds(item?.trace ?? message);
-    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids, ...thrown, ...more };
+    const body = {
+      agent,
+      took: type,
+      message: id,
+      gave_up: refusal.reason,
+      detail: refusal.detail,
+      ...ids,
+      ...thrown,
+      ...extraFields,
+    };
     out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
   }
 
@@ -139,9 +148,9 @@ export class Recovery {
     return record.caller?.key ?? record.owner ?? this.retained.get(key)?.owner;
   }
 
-  retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
+  retain(item: Item, fields: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
     const [{ key, record }, owner] = [item, this.callerKey(item)];
-    this.retained.put(key, { ...kept, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
+    this.retained.put(key, { ...fields, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
   }
 
   /**
@@ -164,7 +173,7 @@ export class Recovery {
     context: Context,
     out: ColdEffects,
   ): void {
-    const work = this.#work;
+    const work = this.#lifecycle;
     const key = this.retained.keyForDeadLetter(message.id);
     // Nothing was retained for this dead letter, so it starts as a new message.
     if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
@@ -177,7 +186,7 @@ export class Recovery {
       progress?.priority,
     );
     item.record.resultId = resultId;
-    this.#continue(item, from, message.id, out);
+    this.#restoreProgress(item, from, message.id, out);
     if (isMismatch === true && from === undefined && item.record.compensating === undefined)
       item.record.restartsOnMismatch = true;
     this.retained.put(key, rest.owner === undefined ? null : rest, out);
@@ -191,7 +200,7 @@ export class Recovery {
     const retained = this.retained.get(callee.key);
     if (retained === undefined) return undefined;
     if (retained.letter !== undefined) out.settleLetter?.(`own/${retained.letter}`);
-    if (retained.progress !== undefined) this.#continue(callee, undefined, retained.letter ?? context.nextId(), out);
+    if (retained.progress !== undefined) this.#restoreProgress(callee, undefined, retained.letter ?? context.nextId(), out);
     this.retained.put(callee.key, null, out);
     return retained.ending;
   }
@@ -199,7 +208,7 @@ export class Recovery {
   /** Discards the step log, and gives the item new idempotency keys. */
   restart(item: Item, salt: string, out: ColdEffects): void {
     this.release(item);
-    this.#work.items.clearLog(item, out);
+    this.#lifecycle.items.clearLog(item, out);
     discardStream(item, out);
     Object.assign(item.record, { restart: salt, named: true, spends: undefined, restartsOnMismatch: undefined });
   }
@@ -212,7 +221,7 @@ export class Recovery {
   }
 
   releaseOwner(owner: string, partitions: readonly number[] = []): void {
-    this.#released.push([owner, partitions]);
+    this.#releasedOwners.push([owner, partitions]);
   }
 
   /** Call when a dead letter was dropped or evicted. */
@@ -222,15 +231,15 @@ export class Recovery {
     const { letter: _, ...rest } = this.retained.get(key)!;
     if (rest.owner === undefined) this.discard(key, now, out);
     else this.retained.put(key, rest, out);
-    for (const id of [itemMessageId(key), rest.correlation]) this.#work.waits.expire(id, now, out);
+    for (const id of [itemMessageId(key), rest.correlation]) this.#lifecycle.waits.expire(id, now, out);
   }
 
   /** Deletes what is retained for the released callers. Call it after each input, once their callees have been cancelled. */
   flush(now: Millis, out: ColdEffects): void {
-    if (this.#released.length === 0) return;
-    for (const [owner, partitions] of this.#released) {
-      this.#work.cancellation.disown(owner);
-      for (const to of partitions) this.#work.partition!.streams.send(to, { is: 'release-callees', owner }, out);
+    if (this.#releasedOwners.length === 0) return;
+    for (const [owner, partitions] of this.#releasedOwners) {
+      this.#lifecycle.cancellation.disown(owner);
+      for (const to of partitions) this.#lifecycle.partition!.streams.send(to, { is: 'release-callees', owner }, out);
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
         // If the owner is the broker, its request has ended without this shard. Retrying the shard's dead letter would do the
@@ -241,13 +250,13 @@ export class Recovery {
         else this.retained.put(key, rest, out);
       }
     }
-    this.#released.length = 0;
+    this.#releasedOwners.length = 0;
   }
 
   /** Deletes what is retained of an item, including its step log. */
   discard(key: string, now: Millis, out: ColdEffects): void {
     const { log, leftIn, view } = this.retained.get(key)?.progress ?? {};
-    this.#work.archive.expireView(key, view, now, out);
+    this.#lifecycle.archive.expireView(key, view, now, out);
     deleteLog(key, log, out);
     if (leftIn !== undefined) this.releaseOwner(key, leftIn);
     this.retained.put(key, null, out);
@@ -258,8 +267,8 @@ export class Recovery {
    * gives the steps that run again new idempotency keys. An item that was running its compensations (`ctx.onAbort`) continues
    * with those.
    */
-  #continue(item: Item, from: string | undefined, salt: Id, out: ColdEffects): void {
-    const { items, cancellation } = this.#work;
+  #restoreProgress(item: Item, from: string | undefined, salt: Id, out: ColdEffects): void {
+    const { items, cancellation } = this.#lifecycle;
     const { record } = item;
     Object.assign(record, this.retained.get(item.key)!.progress);
     if (record.view !== undefined) record.view = { ...record.view };
@@ -273,7 +282,7 @@ export class Recovery {
     if (step !== undefined && step !== '') record.repeat = salt;
     const where = step === undefined ? 'the failed step' : step === '' ? 'the start' : `step ${JSON.stringify(step)}`;
     out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where } });
-    this.#work.event(item, 'resumed', { detail: `from ${where}` }, out);
+    this.#lifecycle.event(item, 'resumed', { detail: `from ${where}` }, out);
   }
 }
 

@@ -52,7 +52,7 @@ import { pickUser, userSession, withUser } from './users.ts';
 import { covers } from './key-budget.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
-const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
+const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
 const TRIES_DETAILED = 16; // an item's record lists its failed attempts, and has to stay small
 const TRIES_LISTED = 1_000;
 const AUDITED_TYPES_MAX = 256;
@@ -75,16 +75,16 @@ export class Runs {
    * unfinished work.
    */
   gatedSent = 0;
-  readonly #work: Workload;
+  readonly #workload: Workload;
   /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
-  readonly #inherited = new Set<Item>();
+  readonly #startedBeforeLoad = new Set<Item>();
   /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
   #lastEnd: 'closed' | 'crashed' | 'alone' = 'closed';
   /**
    * Running at-most-once handlers that have made a call. They cannot be suspended, so backpressure is switched off while any
    * exists: it could keep the agents that they wait for from starting.
    */
-  readonly #blocking = new Set<Item>();
+  readonly #blockingCallers = new Set<Item>();
 
   /**
    * Items whose last run was blocked by a halt. They are tried again while the halt lasts, but only the first refusal causes a
@@ -94,7 +94,7 @@ export class Runs {
 
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
-    this.#work = work;
+    this.#workload = work;
     this.editions = new CanaryReleases(work.lines, work.options.partition !== undefined);
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
@@ -103,14 +103,14 @@ export class Runs {
     );
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
-    work.onReservedCallEnded = (item, at, out) => this.#release(item, at, out);
+    work.onReservedCallEnded = (item, at, out) => this.#releaseReservation(item, at, out);
   }
 
   /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
   inherit(running: readonly Item[], wasClosed: boolean): void {
-    for (const item of running) this.#inherited.add(item);
-    const holder = this.#work.options.partition?.previousHolder ?? 'isolating';
-    if (wasClosed || holder === 'survived' || this.#work.options.isReloading?.() === true) this.#lastEnd = 'closed';
+    for (const item of running) this.#startedBeforeLoad.add(item);
+    const holder = this.#workload.options.partition?.previousHolder ?? 'isolating';
+    if (wasClosed || holder === 'survived' || this.#workload.options.isReloading?.() === true) this.#lastEnd = 'closed';
     else
       this.#lastEnd =
         running.filter(({ record }) => record.agent !== MESH_AGENT).length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
@@ -118,7 +118,7 @@ export class Runs {
 
   get count(): number {
     let count = 0;
-    for (const queue of this.#work.lines.values()) count += queue.running;
+    for (const queue of this.#workload.lines.values()) count += queue.running;
     return count;
   }
 
@@ -126,7 +126,7 @@ export class Runs {
   startAll(context: Context, out: ColdEffects): void {
     if (this.isStopped) return;
     const { now } = context;
-    const { lines, items, keyLimits } = this.#work;
+    const { lines, items, keyLimits } = this.#workload;
     this.#admitWaiting(now, out);
     const isIsolating = this.#startSuspect(context, out);
     for (const queue of lines.values()) {
@@ -146,7 +146,7 @@ export class Runs {
    * Starts an item that has its concurrency slot. If its message is not in memory, this reads it and is called again afterwards.
    */
   start(item: Item, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const { now } = context;
     const { record, message } = item;
     const queue = work.queueFor(item);
@@ -162,7 +162,7 @@ export class Runs {
     const version = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
     if (version !== record.edition) {
       record.before = item.failures;
-      if (version === undefined && this.editions.hasCanary(name)) this.#startOver(item, context, out);
+      if (version === undefined && this.editions.hasCanary(name)) this.#discardCanarySteps(item, context, out);
     }
     if (queue.rate !== null) out.put(RATE_TABLE, name, queue.rate.record(now));
     work.keyLimits.started(item, now, out);
@@ -217,7 +217,7 @@ export class Runs {
 
   /** Handles a request of a running handler (see `StepRequest` in `steps.ts`). A `spend` counts even if the run is over. */
   report(report: Report, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
@@ -225,11 +225,12 @@ export class Runs {
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
-    if (!item.record.running || item.record.run !== report.run || this.#inherited.has(item)) return;
+    if (!item.record.running || item.record.run !== report.run || this.#startedBeforeLoad.has(item)) return;
     // A cancelled run may still record its progress, because a step that succeeds after the cancellation may need its
     // compensation.
-    const isWanted = (report.do === 'store' && report.error === undefined) || report.do === 'patch' || report.do === 'checkpoint';
-    if (isStopping(item) && !isWanted) return;
+    const recordsProgress =
+      (report.do === 'store' && report.error === undefined) || report.do === 'patch' || report.do === 'checkpoint';
+    if (isStopping(item) && !recordsProgress) return;
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
       case 'erase':
@@ -239,7 +240,7 @@ export class Runs {
         return work.items.save(item); // force a commit, because the journal only records inputs that cause a commit
       case 'store': {
         const { value, error } = report;
-        this.#release(item, report.at, out);
+        this.#releaseReservation(item, report.at, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }
       case 'checkpoint':
@@ -253,12 +254,12 @@ export class Runs {
           this.budgets.admit(item.record.agent, item.key, report.at, report.reserve, now, out)
         )
           return;
-        this.#release(item, report.at, out);
+        this.#releaseReservation(item, report.at, out);
         work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
         return work.waits.awaitBudget(item, report, report.reserve, out);
       case 'pause': {
         const { error, name: step, attempt } = report;
-        this.#release(item, report.at, out);
+        this.#releaseReservation(item, report.at, out);
         if (error !== undefined) {
           this.#countFailure(item.record.agent, now, out);
           work.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
@@ -276,7 +277,7 @@ export class Runs {
       case 'patch':
         return work.items.append(item, { is: 'patched', name: report.name }, out);
       case 'call':
-        if (work.queueFor(item).agent.kind === 'once') this.#blocking.add(item);
+        if (work.queueFor(item).agent.kind === 'once') this.#blockingCallers.add(item);
         return work.call(item, report, context, out);
       case 'start':
         this.budgets.release(item.key, report.at, out);
@@ -300,7 +301,7 @@ export class Runs {
    * breaker that has opened or closed.
    */
   ended(key: string, outcome: Outcome, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const item = work.items.get(key);
     if (item === undefined) assert(false, `${key} ended but was never started`);
     const { agent, breaker } = work.queueFor(item);
@@ -324,7 +325,7 @@ export class Runs {
    * of a mesh keep spending while the handler is suspended.
    */
   reserveForCalls(item: Item, out: Effects): void {
-    for (const { record } of this.#work.calls.openCallees(item.key)) {
+    for (const { record } of this.#workload.calls.openCallees(item.key)) {
       const { at, reserve } = record.caller!;
       if (reserve === undefined) continue;
       this.budgets.hold(item.record.agent, item.key, at, reserve, out);
@@ -339,10 +340,10 @@ export class Runs {
     const agent = key.slice(0, key.indexOf('/'));
     const accountName = this.budgets.findExhaustedAccount(agent, wanted, now);
     if (accountName !== undefined) return `the budget of the ${accountName === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
-    const { allowance, spentUsd = 0 } = this.#work.items.get(key)?.record ?? {};
+    const { allowance, spentUsd = 0 } = this.#workload.items.get(key)?.record ?? {};
     if (allowance !== undefined && !covers(allowance, toAmount(wanted)))
       return `the budget of this key of the agent ${agent} is exhausted`;
-    const left = toAmount({ tokens: Infinity, usd: (this.#work.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
+    const left = toAmount({ tokens: Infinity, usd: (this.#workload.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
     return covers(left, toAmount(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
   }
 
@@ -352,24 +353,24 @@ export class Runs {
    */
   #paysForMembers({ key, record: { agent, allowance } }: Item): boolean {
     const isPaid = ({ record }: Item): boolean =>
-      record.agent === MESH_AGENT && !this.#work.offers(agent, record.caller!.name!.replace('gather ', ''));
-    return allowance !== undefined && this.#work.calls.openCallees(key).some(isPaid);
+      record.agent === MESH_AGENT && !this.#workload.offers(agent, record.caller!.name!.replace('gather ', ''));
+    return allowance !== undefined && this.#workload.calls.openCallees(key).some(isPaid);
   }
 
   /** Completes, suspends, retries or fails an item, depending on the outcome of its run. */
   #applyOutcome(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const { record, key } = item;
     const { now } = context;
     const queue = work.queueFor(item);
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
-    const wasInherited = this.#inherited.delete(item);
+    const wasInherited = this.#startedBeforeLoad.delete(item);
     const wasPaused = this.#paused.delete(item);
     item.staged = null;
     record.running = false;
     work.items.save(item);
     work.suspects.remove(item);
-    this.#blocking.delete(item);
+    this.#blockingCallers.delete(item);
     if (isStopping(item)) {
       queue.end(key, 'unclear', now);
       return work.cancellation.stopped(item, context, out);
@@ -394,10 +395,10 @@ export class Runs {
     }
     if (value === null && wasInherited && !mayHaveRunOnce) return this.#handleInterruption(item, context, out);
     if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
-    const failed = (refusal: Refusal, isFinal = false): void =>
+    const failAttempt = (refusal: Refusal, isFinal = false): void =>
       this.#handleFailure(item, refusal, isFinal || mayHaveRunOnce, context, out);
     // A failing canary must not open the breaker for the stable version.
-    const fault = this.editions.isTrial(item) ? 'unclear' : 'failed';
+    const failureResult = this.editions.isTrial(item) ? 'unclear' : 'failed';
     switch (outcome.status) {
       case 'done': {
         if ('waiting' in value!) return this.#handleSuspension(item, value, now, out);
@@ -405,22 +406,22 @@ export class Runs {
         if (record.compensating === true) return this.#finishCompensation(item, done, context, out);
         const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
         const problem = this.#findInvalid(item, emitted, done);
-        queue.end(key, problem === null ? 'worked' : fault, now);
+        queue.end(key, problem === null ? 'worked' : failureResult, now);
         return problem === null
           ? this.#complete(item, emitted, done, context, out)
-          : failed({ reason: 'invalid', detail: problem });
+          : failAttempt({ reason: 'invalid', detail: problem });
       }
       case 'failed':
-        queue.end(key, outcome.retryable ? fault : 'unclear', now);
+        queue.end(key, outcome.retryable ? failureResult : 'unclear', now);
         if (outcome.data !== undefined) record.failure = outcome.data as unknown as Failure;
         if (record.failure?.isMismatch === true && record.restartsOnMismatch === true) return this.#restart(item, context, out);
-        return failed({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
+        return failAttempt({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
       case 'timed-out':
-        queue.end(key, fault, now);
-        return failed({ reason: 'timed-out', detail: outcome.detail });
+        queue.end(key, failureResult, now);
+        return failAttempt({ reason: 'timed-out', detail: outcome.detail });
       case 'unknown':
         queue.end(key, 'unclear', now);
-        return failed(
+        return failAttempt(
           { reason: 'unavailable', detail: `${outcome.detail}; check whether it took effect, then retry or drop it` },
           true,
         );
@@ -437,7 +438,7 @@ export class Runs {
           (outcome.status === 'refused' && outcome.isFrozen === true) || work.contracts.get(record.type)!.risk !== 'gated';
         const waits = !mayHaveRunOnce && refusal.reason === 'halted' && mayWait;
         queue.end(key, waits ? 'halted' : 'unclear', now);
-        if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
+        if (!waits) return failAttempt(refusal, refusal.reason !== 'overloaded');
         if (!wasPaused) work.event(item, 'paused', { detail: refusal.detail }, out);
         this.#paused.add(item);
         return work.requeue(item);
@@ -450,24 +451,24 @@ export class Runs {
    * Returns whether the operation was failed.
    */
   #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
-    const { name, maxCostUsd } = this.#work.queueFor(item).agent;
+    const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
     const [spent, wanted] = [item.record.spentUsd ?? 0, report.reserve?.usd ?? 0];
     if (this.budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
     const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
-    this.#release(item, report.at, out);
-    this.#work.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
+    this.#releaseReservation(item, report.at, out);
+    this.#workload.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
     return true;
   }
 
-  #release(item: Item, at: number, out: Effects): void {
+  #releaseReservation(item: Item, at: number, out: Effects): void {
     this.budgets.release(item.key, at, out);
     item.reserved?.delete(at);
   }
 
   /** Wakes the handlers whose operations fit into their budgets now. */
   #admitWaiting(now: Millis, out: ColdEffects): void {
-    const { lines, waits, items } = this.#work;
+    const { lines, waits, items } = this.#workload;
     if (!this.budgets.takeChange()) return;
     for (const agent of lines.keys()) {
       if (this.budgets.isPaused(agent, now, out)) continue;
@@ -480,7 +481,7 @@ export class Runs {
   }
 
   #finishCompensation(item: Item, { steps = [] }: Completed, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     work.queueFor(item).end(item.key, 'unclear', context.now);
     if (steps.length > 0)
       out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, compensated: steps } });
@@ -490,7 +491,7 @@ export class Runs {
 
   /** Restarts a retried dead letter from the top, because its step log still does not match its handler. */
   #restart(item: Item, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     item.record.failure = undefined;
     work.dropOperations(item, context, out);
     work.recovery.restart(item, context.nextId(), out);
@@ -505,35 +506,35 @@ export class Runs {
     for (const note of report.notes) out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
     // The item has made progress and is no longer a suspect, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
-    this.#work.suspects.remove(item);
+    this.#workload.suspects.remove(item);
     this.#spend(agent, item, report.spend, now, out);
   }
 
   #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
     const { agent, user } = item.record;
-    const { owner } = stateOwner(agent, this.#work.laneFor(item));
+    const { owner } = stateOwner(agent, this.#workload.laneFor(item));
     this.states.change(owner, change, parts, out);
-    if (this.#work.hasUsers || user !== undefined) linkState(owner, user, out);
+    if (this.#workload.hasUsers || user !== undefined) linkState(owner, user, out);
   }
 
   #spend(agent: string, item: Item | undefined, spend: Spend, now: Millis, out: ColdEffects): void {
-    this.#work.series.advance(agent, now, out);
+    this.#workload.series.advance(agent, now, out);
     this.budgets.spend(agent, spend, now, out);
     if (item === undefined) return;
     const { tokens = 0, usd = 0 } = spend;
-    this.#work.keyLimits.spend(item, spend, now, out);
-    if (this.#work.queueFor(item).agent.maxCostUsd !== undefined)
+    this.#workload.keyLimits.spend(item, spend, now, out);
+    if (this.#workload.queueFor(item).agent.maxCostUsd !== undefined)
       item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
     item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
-    this.#work.items.save(item);
+    this.#workload.items.save(item);
   }
 
   /**
    * Starts the next suspect, if it may start. Returns whether all other handlers have to wait, because a suspect must run alone.
    */
   #startSuspect(context: Context, out: ColdEffects): boolean {
-    const work = this.#work;
+    const work = this.#workload;
     const { now } = context;
     const item = work.suspects.next(
       (one) => work.queueFor(one).pausedUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
@@ -551,8 +552,8 @@ export class Runs {
 
   /** Backpressure: an agent starts nothing while the queue of a downstream agent is full. */
   #isHeldBack({ agent }: AgentQueue): boolean {
-    const { consumers, lines, partition } = this.#work;
-    if (this.#blocking.size > 0) return false;
+    const { consumers, lines, partition } = this.#workload;
+    if (this.#blockingCallers.size > 0) return false;
     if (partition?.isBacklogged === true && !isSystemAgent(agent.name)) return true;
     return consumers
       .get(agent.name)!
@@ -562,21 +563,21 @@ export class Runs {
   /**
    * Discards the item's steps when the stable version takes over from a canary, because the stable handler may have other steps.
    */
-  #startOver(item: Item, context: Context, out: ColdEffects): void {
-    this.#work.dropOperations(item, context, out);
-    this.#work.recovery.release(item);
-    this.#work.items.clearLog(item, out);
+  #discardCanarySteps(item: Item, context: Context, out: ColdEffects): void {
+    this.#workload.dropOperations(item, context, out);
+    this.#workload.recovery.release(item);
+    this.#workload.items.clearLog(item, out);
     discardStream(item, out);
     item.record.spends = undefined;
   }
 
   /** Handles a run that a restart or reload cut short. The item is queued again, unless it has crashed the process too often. */
   #handleInterruption(item: Item, context: Context, out: ColdEffects): void {
-    const queue = this.#work.queueFor(item);
+    const queue = this.#workload.queueFor(item);
     queue.end(item.key, 'unclear', context.now);
     const isCrash = this.#lastEnd !== 'closed' && queue.agent.kind !== 'once' && queue.agent.name !== MESH_AGENT;
     const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', queue.agent.retry.triesMax) : null;
-    if (refusal === null) return this.#work.requeue(item);
+    if (refusal === null) return this.#workload.requeue(item);
     item.record.crashes = undefined;
     this.#handleFailure(item, refusal, true, context, out);
   }
@@ -586,7 +587,7 @@ export class Runs {
    * item runs again at once.
    */
   #handleSuspension(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const { record } = item;
     // A step that waits for its next attempt, or for a budget, does not show that the agent works.
     work.queueFor(item).end(item.key, waiting.some(({ kind }) => kind === 'step') ? 'unclear' : 'worked', now);
@@ -603,7 +604,7 @@ export class Runs {
   }
 
   #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Completed): string | null {
-    const work = this.#work;
+    const work = this.#workload;
     const { agent } = work.queueFor(item);
     for (const { type, data } of emitted) {
       const undeclared = findUndeclared(agent, type);
@@ -620,7 +621,7 @@ export class Runs {
    * entry, `took` is the input's type and `said` the emitted types.
    */
   #complete(item: Item, emitted: readonly Emitted[], done: Completed, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const { now } = context;
     const { address, until } = work.options;
     const { agent, correlation, edition, type: inputType, from, at } = item.record;
@@ -678,10 +679,10 @@ export class Runs {
         work.route(message, { from: agent, isHeld: held === true, options: inheritedOptions(item) }, context, out);
       }
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
-      if (input !== undefined) this.#measure(WHOLE, now - input.at, out);
+      if (input !== undefined) this.#recordLatency(WHOLE, now - input.at, out);
     }
     work.series.completed(agent, now - at, now, out);
-    this.#measure(agent, now - at, out);
+    this.#recordLatency(agent, now - at, out);
   }
 
   /**
@@ -689,7 +690,7 @@ export class Runs {
    * `isFinal` forbids a retry.
    */
   #handleFailure(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+    const work = this.#workload;
     const { now, random } = context;
     const { record } = item;
     const { agent } = work.queueFor(item);
@@ -697,7 +698,7 @@ export class Runs {
     const failure = { failures: item.recentFailures + 1, now, deadline: Infinity, retryAfterMs };
     const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
     const isLast = retry?.ok !== true;
-    const isFault = FAULTS.has(refusal.reason);
+    const isFault = CANARY_FAULT_REASONS.has(refusal.reason);
     this.#countFailure(agent.name, now, out);
     if (isFault) this.editions.judge(item, null, isLast, now, out);
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
@@ -720,12 +721,12 @@ export class Runs {
   }
 
   #countFailure(agent: string, now: Millis, out: ColdEffects): void {
-    this.#work.series.advance(agent, now, out);
-    out.put('count', agent, this.#work.counters.add(agent, 'failed') as unknown as Json);
+    this.#workload.series.advance(agent, now, out);
+    out.put('count', agent, this.#workload.counters.add(agent, 'failed') as unknown as Json);
   }
 
-  #measure(name: string, ms: number, out: ColdEffects): void {
-    out.put('count', name, this.#work.counters.done(name, ms) as unknown as Json);
+  #recordLatency(name: string, ms: number, out: ColdEffects): void {
+    out.put('count', name, this.#workload.counters.done(name, ms) as unknown as Json);
     out.measure(`skein_flow_ms{class="${name}"}`, ms);
   }
 }
@@ -738,8 +739,8 @@ function isStopping({ record }: Item): boolean {
 /** Adds a failed attempt to the item's record. Only the first and the latest attempts keep their details. */
 function listFailure({ record }: Item, failure: FailedAttempt): void {
   const tries = [...record.tries, failure];
-  const aged = tries.length - 1 - TRIES_DETAILED;
-  if (aged >= TRIES_DETAILED / 2) tries[aged] = { ...tries[aged]!, detail: '' };
+  const agedIndex = tries.length - 1 - TRIES_DETAILED;
+  if (agedIndex >= TRIES_DETAILED / 2) tries[agedIndex] = { ...tries[agedIndex]!, detail: '' };
   if (tries.length > TRIES_LISTED) {
     tries.splice(TRIES_DETAILED, 1);
     record.unlisted = (record.unlisted ?? 0) + 1;

@@ -76,16 +76,19 @@ export class Series {
 
   /** Stores a sample if a new interval has begun. Call it before one of the agent's totals changes. */
   advance(agent: string, now: Millis, out: Effects): void {
-    const before = this.#heads.get(agent);
-    const isNew = (ms: number): boolean => before === undefined || Math.floor(now / ms) > Math.floor(before.at / ms);
-    if (!isNew(MINUTE) || agent === WHOLE || isSystemAgent(agent)) return;
-    const latency = [...latencySketch([...(before?.latency ?? []), ...(this.#recent.get(agent)?.entries() ?? [])]).entries()];
+    const previousHead = this.#heads.get(agent);
+    const isNewInterval = (ms: number): boolean =>
+      previousHead === undefined || Math.floor(now / ms) > Math.floor(previousHead.at / ms);
+    if (!isNewInterval(MINUTE) || agent === WHOLE || isSystemAgent(agent)) return;
+    const latency = [
+      ...latencySketch([...(previousHead?.latency ?? []), ...(this.#recent.get(agent)?.entries() ?? [])]).entries(),
+    ];
     const { done = 0, failed = 0, given_up = 0 } = this.#counters.counts.get(agent) ?? {};
     const sample: Sample = { at: now, done, failed, given_up, ...this.spentBy(agent), latency };
     for (const [range, { intervalMs, slots }] of Object.entries(SERIES_RANGES))
-      if (isNew(intervalMs))
+      if (isNewInterval(intervalMs))
         out.put(SAMPLE_TABLE, `${range}/${agent}/${Math.floor(now / intervalMs) % slots}`, sample as unknown as Json);
-    const head = { ...(before ?? (done + failed + given_up > 0 ? { since: now } : {})), at: now, latency };
+    const head = { ...(previousHead ?? (done + failed + given_up > 0 ? { since: now } : {})), at: now, latency };
     this.#heads.set(agent, head);
     this.#recent.set(agent, latencySketch());
     out.put(SERIES_TABLE, agent, head);

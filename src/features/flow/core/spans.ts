@@ -39,17 +39,17 @@ interface SignalRequest {
 }
 
 export class Spans implements RemoteWaits {
-  readonly #self: number;
+  readonly #partition: number;
   readonly #streams: Streams;
   readonly #spans = new HighChurnMap<string, Span>();
-  readonly #wants = new Map<string, SignalRequest[]>();
+  readonly #signalRequests = new Map<string, SignalRequest[]>();
   /** The spans that must not end before their timer fires. */
   readonly #lingering = new Set<string>();
   readonly #changed = new Set<string>();
-  readonly #touched = new Set<string>();
+  readonly #toCheck = new Set<string>();
 
   constructor(self: number, streams: Streams) {
-    this.#self = self;
+    this.#partition = self;
     this.#streams = streams;
   }
 
@@ -60,7 +60,7 @@ export class Spans implements RemoteWaits {
   }
 
   loadWant(value: Json): void {
-    this.#keep(value as unknown as SignalRequest);
+    this.#addRequest(value as unknown as SignalRequest);
   }
 
   isOpen(id: string): boolean {
@@ -79,7 +79,7 @@ export class Spans implements RemoteWaits {
 
   /** Counts a message to another partition, and returns the root. */
   sent(id: Id, to: number): number {
-    const span = this.#spans.get(id) ?? { root: this.#self, parent: null, sent: {} };
+    const span = this.#spans.get(id) ?? { root: this.#partition, parent: null, sent: {} };
     span.sent[to] = (span.sent[to] ?? 0) + 1;
     this.#save(id, span);
     return span.root;
@@ -108,25 +108,26 @@ export class Spans implements RemoteWaits {
   }
 
   want(id: Id, name: string, out: Effects): void {
-    const root = this.#spans.get(id)?.root ?? this.#self;
-    if (root !== this.#self) this.#streams.send(root, { is: 'want', id, name }, out);
+    const root = this.#spans.get(id)?.root ?? this.#partition;
+    if (root !== this.#partition) this.#streams.send(root, { is: 'want', id, name }, out);
   }
 
   /** At the root: records that a handler in the partition `from` waits for a signal that has not arrived yet. */
   wanted(id: Id, from: number, name: string, out: Effects): void {
-    if (!this.#spans.has(id) || this.#wants.get(id)?.some((one) => one.from === from && one.name === name) === true) return;
+    if (!this.#spans.has(id) || this.#signalRequests.get(id)?.some((one) => one.from === from && one.name === name) === true)
+      return;
     const want = { id, from, name };
-    this.#keep(want);
+    this.#addRequest(want);
     out.put(WANT_TABLE, wantKey(want), want);
   }
 
   awaited(id: string): readonly string[] {
-    return this.#wants.get(id)?.map(({ name }) => name) ?? [];
+    return this.#signalRequests.get(id)?.map(({ name }) => name) ?? [];
   }
 
   /** At the root: forwards a signal to a partition that has asked for it. Returns false if none has. */
   pass(id: string, name: string, data: Json, out: Effects): boolean {
-    const wants = this.#wants.get(id) ?? [];
+    const wants = this.#signalRequests.get(id) ?? [];
     const index = wants.findIndex((one) => matchesSignal(name, one.name));
     if (index < 0 || !this.isOpen(id)) return false;
     const want = wants.splice(index, 1)[0]!;
@@ -150,7 +151,7 @@ export class Spans implements RemoteWaits {
 
   /** Call when an item of this input has ended, so that `flush` checks whether its span has ended too. */
   touch(id: string): void {
-    if (this.#spans.has(id)) this.#touched.add(id);
+    if (this.#spans.has(id)) this.#toCheck.add(id);
   }
 
   /**
@@ -160,22 +161,22 @@ export class Spans implements RemoteWaits {
    */
   flush(hasItems: (id: string) => boolean, hasDeadLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
     const ended: [Id, number | undefined][] = [];
-    for (const id of this.#touched) {
+    for (const id of this.#toCheck) {
       const span = this.#spans.get(id)!;
       if (Object.keys(span.sent).length > 0 || this.#lingering.has(id) || hasItems(id)) {
         if (this.#changed.has(id)) out.put(SPAN_TABLE, id, { ...span, sent: { ...span.sent } });
         continue;
       }
-      const heir = hasDeadLetter(id) ? this.#self : span.heir;
+      const heir = hasDeadLetter(id) ? this.#partition : span.heir;
       const release = { is: 'release', id: id as Id, ...(heir === undefined ? {} : { heir }) } as const;
       if (span.parent !== null) this.#streams.send(span.parent, release, out);
-      for (const want of this.#wants.get(id) ?? []) out.put(WANT_TABLE, wantKey(want), null);
+      for (const want of this.#signalRequests.get(id) ?? []) out.put(WANT_TABLE, wantKey(want), null);
       out.put(SPAN_TABLE, id, null);
-      this.#wants.delete(id);
+      this.#signalRequests.delete(id);
       this.#spans.delete(id);
-      ended.push([id as Id, span.parent === null && heir !== this.#self ? heir : undefined]);
+      ended.push([id as Id, span.parent === null && heir !== this.#partition ? heir : undefined]);
     }
-    this.#touched.clear();
+    this.#toCheck.clear();
     this.#changed.clear();
     return ended;
   }
@@ -183,12 +184,12 @@ export class Spans implements RemoteWaits {
   #save(id: string, span: Span): void {
     this.#spans.set(id, span);
     this.#changed.add(id);
-    this.#touched.add(id);
+    this.#toCheck.add(id);
   }
 
-  #keep(want: SignalRequest): void {
-    const wants = this.#wants.get(want.id);
-    if (wants === undefined) this.#wants.set(want.id, [want]);
+  #addRequest(want: SignalRequest): void {
+    const wants = this.#signalRequests.get(want.id);
+    if (wants === undefined) this.#signalRequests.set(want.id, [want]);
     else wants.push(want);
   }
 }

@@ -89,14 +89,14 @@ export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 
 export function buildOutline(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
   const types = (contracts: FlowPlan['takes']): string[] =>
     contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
-  const shown = agents.filter(({ name }) => !isSystemAgent(name));
+  const userAgents = agents.filter(({ name }) => !isSystemAgent(name));
   const contracts = [...takes, ...says, ...agents.flatMap((agent) => [...agent.takes, ...agent.says])];
   const consumers = consumersByAgent(agents);
   const limits = ({ name, order, rateLimit, perKey, scopes, atOnce: concurrency }: FlowAgent): object =>
     JSON.parse(JSON.stringify({ order, rateLimit, perKey, scopes, concurrency, downstream: consumers.get(name)!.downstream }));
   const outline = {
     name: title,
-    agents: shown.map((agent) => ({
+    agents: userAgents.map((agent) => ({
       name: agent.name,
       waitingMax: agent.waitingMax,
       slo: agent.slo ?? null,
@@ -165,7 +165,7 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
   const { queues, counts, releases, approvals, budgets, breakers, outputs } = parts;
   const { done, p50, p95 } = counts.get(WHOLE) ?? NO_COUNTS;
   let pressed = false;
-  const each = agents.map(({ name, waitingMax, slo: own }): AgentStatus => {
+  const agentStatuses = agents.map(({ name, waitingMax, slo: agentSlo }): AgentStatus => {
     const breaker = breakers.get(name);
     const { size, running, suspended, overBudget } = queues.get(name) ?? EMPTY;
     const awaitingApproval = Math.min(suspended, approvals.get(name) ?? 0);
@@ -179,13 +179,13 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
       ...(overBudget === 0 ? {} : { awaitingBudget: overBudget }),
       ...(breaker === undefined ? {} : { breaker }),
       ...(counts.get(name) ?? NO_COUNTS),
-      slo: own,
+      slo: agentSlo,
       release: releases.get(name) ?? null,
       budget: budgets.get(name) ?? null,
     };
   });
   const open = [...queues.values()].reduce((sum, { size }) => sum + size, 0);
-  return { open, pressed, agents: each, whole: { done, p50, p95, slo }, budget: budgets.get(WHOLE) ?? null, outputs };
+  return { open, pressed, agents: agentStatuses, whole: { done, p50, p95, slo }, budget: budgets.get(WHOLE) ?? null, outputs };
 }
 
 /** Computes a flow's name and status from its stored records. Returns null if the flow was never opened. */

@@ -7,7 +7,7 @@ import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type Ste
 
 export type EndedEntry = Extract<StepEntry, { is: 'ended' }>;
 
-type Applied = Exclude<StepEntry, { is: 'wrote' }>;
+type OperationEntry = Exclude<StepEntry, { is: 'wrote' }>;
 
 /** What the log says about one operation. */
 export interface LoggedOperation {
@@ -64,7 +64,7 @@ export class StepLog {
    * The entries so far, which only a rewind (a retry from an earlier step) needs. Null once the handler runs, because no rewind
    * follows.
    */
-  #entries: Applied[] | null = [];
+  #entries: OperationEntry[] | null = [];
   /** The positions of the failed operations that ended the last attempt. */
   #blamed: readonly number[] = [];
 
@@ -103,11 +103,11 @@ export class StepLog {
     return true;
   }
 
-  #apply(entry: Applied): void {
+  #apply(entry: OperationEntry): void {
     if (entry.is === 'patched') return void this.patches.add(entry.name);
     if (entry.is === 'blamed') return void (this.#blamed = entry.positions);
     if (entry.is === 'resumed') return this.#resume();
-    const logged = 'kind' in entry ? this.#record(entry) : this.operations.get(entry.at);
+    const logged = 'kind' in entry ? this.#getOrCreateOperation(entry) : this.operations.get(entry.at);
     if (logged === undefined) return;
     switch (entry.is) {
       case 'begun':
@@ -137,7 +137,7 @@ export class StepLog {
     }
   }
 
-  #record({ at, kind, name, branch = '' }: Operation): LoggedOperation {
+  #getOrCreateOperation({ at, kind, name, branch = '' }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
     const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };

@@ -109,7 +109,7 @@ export class Streams {
   #inTransit = 0;
 
   constructor(count: number) {
-    this.#include(count - 1);
+    this.#growTo(count - 1);
   }
 
   get totals(): StreamTotals {
@@ -123,15 +123,15 @@ export class Streams {
 
   load(table: string, key: string, value: Json): void {
     const [first, second] = key.split('/');
-    this.#include(Number(table === OUTBOUND_TABLE ? first : second));
-    if (table === OUTBOUND_TABLE) this.#keep(Number(first), Number(second), value as unknown as Transfer);
+    this.#growTo(Number(table === OUTBOUND_TABLE ? first : second));
+    if (table === OUTBOUND_TABLE) this.#addOutbound(Number(first), Number(second), value as unknown as Transfer);
     else (first === 'sent' ? this.#sent : this.#received)[Number(second)] = value as number;
   }
 
   send(to: number, transfer: Transfer, out: Effects): void {
-    this.#include(to);
+    this.#growTo(to);
     const number = (this.#sent[to]! += 1);
-    this.#keep(to, number, transfer);
+    this.#addOutbound(to, number, transfer);
     this.#changed.add(to);
     out.put(OUTBOUND_TABLE, `${to}/${number}`, transfer as unknown as Json);
   }
@@ -151,7 +151,7 @@ export class Streams {
   acknowledge(to: number, { upTo, congested }: TransferReceipt, out: Effects): void {
     const outbound = this.#outbound[to]!;
     for (let number = this.#acknowledged(to) + 1; number <= Math.min(upTo, this.#sent[to]!); number++) {
-      this.#count(outbound.get(number)!, -1);
+      this.#adjustCounts(outbound.get(number)!, -1);
       outbound.delete(number);
       out.put(OUTBOUND_TABLE, `${to}/${number}`, null);
     }
@@ -167,7 +167,7 @@ export class Streams {
   }
 
   receivedFrom(source: number): number {
-    this.#include(source);
+    this.#growTo(source);
     return this.#received[source]!;
   }
 
@@ -183,7 +183,7 @@ export class Streams {
   }
 
   /** Grows the arrays to include a partition. Partitions can be added while this one is open. */
-  #include(partition: number): void {
+  #growTo(partition: number): void {
     while (this.#outbound.length <= partition) {
       this.#outbound.push(new Map());
       this.#sent.push(0);
@@ -195,12 +195,12 @@ export class Streams {
     return this.#sent[to]! - this.#outbound[to]!.size;
   }
 
-  #keep(to: number, number: number, transfer: Transfer): void {
+  #addOutbound(to: number, number: number, transfer: Transfer): void {
     this.#outbound[to]!.set(number, transfer);
-    this.#count(transfer, 1);
+    this.#adjustCounts(transfer, 1);
   }
 
-  #count(transfer: Transfer, by: number): void {
+  #adjustCounts(transfer: Transfer, by: number): void {
     this.size += by;
     if (transfer.is === 'message' && transfer.isAwaited !== true) this.#inTransit += by;
   }

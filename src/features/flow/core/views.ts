@@ -128,6 +128,6 @@ function viewKey(itemKey: string): string {
 }
 
 function indexKeys(itemKey: string, { time, attributes = {} }: Pick<View, 'time' | 'attributes'>): string[] {
-  const place = `${(TIME_MAX - time).toString(16).padStart(13, '0')}/${viewKey(itemKey)}`;
-  return Object.entries(attributes).map(([name, value]) => attributePrefix(name, value) + place);
+  const keySuffix = `${(TIME_MAX - time).toString(16).padStart(13, '0')}/${viewKey(itemKey)}`;
+  return Object.entries(attributes).map(([name, value]) => attributePrefix(name, value) + keySuffix);
 }

@@ -29,9 +29,9 @@ export const CALLBACK_PREFIX = 'skein.callback.';
 const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
 const CLOCK_TIMER = '#clock';
-const EARLY_SIGNALS_MAX = 10_000; // for one message; they are held in memory
+const BUFFERED_SIGNALS_MAX = 10_000; // for one message; they are held in memory
 // Signals that a wait gave back are numbered from here, so that they sort before the other buffered signals.
-const FIRST_RETURNED = -1e9;
+const RETURNED_SIGNAL_BASE = -1e9;
 const CLOCK_NOISE_MS = 100;
 const CLOCK_CHECK_MS = 5000;
 // How long unused signals are kept, because an emitted message is briefly in no queue while it passes the policy gate.
@@ -95,7 +95,7 @@ export class Waits {
   /** By agent: the waits for a budget with the keys of their items, the oldest first. */
   readonly #overBudget = new Map<string, Map<Wait, string>>();
   /** The buffered signals, oldest first, by the id that they were sent to. */
-  readonly #early = new Map<string, Signal[]>();
+  readonly #bufferedSignals = new Map<string, Signal[]>();
   readonly #remote: RemoteWaits | undefined;
 
   constructor(options: WaitsOptions) {
@@ -114,7 +114,7 @@ export class Waits {
     if (offset > 0) out.timer(CLOCK_TIMER, now + CLOCK_CHECK_MS);
     if (Math.abs(offset - this.clockOffset) < CLOCK_NOISE_MS) return;
     this.clockOffset = offset;
-    for (const [key, waits] of this.#waits) for (const wait of waits) if (wait.isDate === true) this.#arm(key, wait, out);
+    for (const [key, waits] of this.#waits) for (const wait of waits) if (wait.isDate === true) this.#setTimer(key, wait, out);
   }
 
   loadWait(key: string, value: Json, out: Effects): void {
@@ -125,7 +125,7 @@ export class Waits {
 
   loadSignal(value: Json, now: Millis, out: Effects): void {
     const signal = value as unknown as Signal;
-    this.#keep(signal);
+    this.#bufferSignal(signal);
     out.timer(SIGNAL_TIMER + signal.id, now + LINGER_MS);
   }
 
@@ -197,13 +197,13 @@ export class Waits {
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
     if (!this.isOpen(id) && !(isReturned && this.#options.hasDeadLetterFor(id))) return 'not-open';
-    const early = this.#early.get(id) ?? [];
-    if (early.length >= EARLY_SIGNALS_MAX && !isReturned) return 'full';
+    const buffered = this.#bufferedSignals.get(id) ?? [];
+    if (buffered.length >= BUFFERED_SIGNALS_MAX && !isReturned) return 'full';
     const last = isReturned
-      ? (early.findLast(({ number }) => number < FIRST_RETURNED / 2)?.number ?? FIRST_RETURNED)
-      : Math.max(0, early.at(-1)?.number ?? 0);
+      ? (buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2)?.number ?? RETURNED_SIGNAL_BASE)
+      : Math.max(0, buffered.at(-1)?.number ?? 0);
     const signal = { id, number: last + 1, name, data };
-    this.#keep(signal);
+    this.#bufferSignal(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
     return 'taken';
   }
@@ -225,20 +225,20 @@ export class Waits {
 
   /** Removes and returns the oldest buffered signal that matches a wait for `name`. */
   take(id: string, name: string, out: Effects): Signal | null {
-    const early = this.#early.get(id) ?? [];
-    const index = early.findIndex((one) => matchesSignal(one.name, name));
+    const buffered = this.#bufferedSignals.get(id) ?? [];
+    const index = buffered.findIndex((one) => matchesSignal(one.name, name));
     if (index < 0) return null;
-    const signal = early.splice(index, 1)[0]!;
-    if (early.length === 0) this.#early.delete(id);
+    const signal = buffered.splice(index, 1)[0]!;
+    if (buffered.length === 0) this.#bufferedSignals.delete(id);
     out.put(SIGNAL_TABLE, signalKey(signal), null);
     return signal;
   }
 
   /** Removes and returns all buffered signals of `id`. */
   takeAll(id: string, out: Effects): readonly Signal[] {
-    const signals = this.#early.get(id) ?? [];
+    const signals = this.#bufferedSignals.get(id) ?? [];
     for (const signal of signals) out.put(SIGNAL_TABLE, signalKey(signal), null);
-    this.#early.delete(id);
+    this.#bufferedSignals.delete(id);
     return signals;
   }
 
@@ -247,7 +247,7 @@ export class Waits {
     const awaited = [...this.#items.causedBy(id)].flatMap(({ key }) => this.#waits.get(key) ?? []);
     const names = awaited.flatMap(({ kind, name }) => (kind === 'signal' ? [name] : []));
     return {
-      kept: [...new Set(this.#early.get(id)?.map(({ name }) => name))],
+      kept: [...new Set(this.#bufferedSignals.get(id)?.map(({ name }) => name))],
       awaited: [...new Set([...names, ...(this.#remote?.awaited(id) ?? [])])],
     };
   }
@@ -270,7 +270,7 @@ export class Waits {
     const [item, wait] = [this.#items.get(key), this.#waits.get(key)?.find((one) => one.at === at)];
     if (item === undefined || wait === undefined) return null;
     if (wait.isDate === true && wait.until! + this.clockOffset > now) {
-      this.#arm(key, wait, out);
+      this.#setTimer(key, wait, out);
       return null;
     }
     this.#remove(key, wait, out);
@@ -280,15 +280,15 @@ export class Waits {
 
   /** Removes all waits of an item. */
   clear(item: Item, now: Millis, out: Effects): void {
-    for (const wait of this.#waits.get(item.key) ?? []) this.#forget(item.key, wait, out);
+    for (const wait of this.#waits.get(item.key) ?? []) this.#deleteStoredWait(item.key, wait, out);
     this.#waits.delete(item.key);
-    if (this.#early.size === 0) return;
+    if (this.#bufferedSignals.size === 0) return;
     for (const id of [item.id, item.record.correlation]) this.expire(id, now, out);
   }
 
   /** Drops the buffered signals of `id` after a moment, unless it still has open work then. */
   expire(id: string, now: Millis, out: Effects): void {
-    if (this.#early.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
+    if (this.#bufferedSignals.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
   }
 
   isOpen(id: string): boolean {
@@ -306,13 +306,13 @@ export class Waits {
     const waits = this.#waits.get(itemKey);
     if (waits === undefined) this.#waits.set(itemKey, [wait]);
     else waits.push(wait);
-    if (wait.until !== null) this.#arm(itemKey, wait, out);
+    if (wait.until !== null) this.#setTimer(itemKey, wait, out);
     if (!isForBudget(wait)) return;
     const agent = itemAgent(itemKey);
     this.#overBudget.set(agent, (this.#overBudget.get(agent) ?? new Map<Wait, string>()).set(wait, itemKey));
   }
 
-  #arm(itemKey: string, wait: Wait, out: Effects): void {
+  #setTimer(itemKey: string, wait: Wait, out: Effects): void {
     out.timer(WAIT_TIMER + waitKey(itemKey, wait), wait.until! + (wait.isDate === true ? this.clockOffset : 0));
   }
 
@@ -326,20 +326,20 @@ export class Waits {
     const waits = this.#waits.get(itemKey)!;
     waits.splice(waits.lastIndexOf(wait), 1);
     if (waits.length === 0) this.#waits.delete(itemKey);
-    this.#forget(itemKey, wait, out);
+    this.#deleteStoredWait(itemKey, wait, out);
   }
 
-  #forget(itemKey: string, wait: Wait, out: Effects): void {
+  #deleteStoredWait(itemKey: string, wait: Wait, out: Effects): void {
     const key = waitKey(itemKey, wait);
     out.put(WAIT_TABLE, key, null);
     if (wait.until !== null) out.timer(WAIT_TIMER + key, null);
     else if (isForBudget(wait)) this.#overBudget.get(itemAgent(itemKey))!.delete(wait);
   }
 
-  #keep(signal: Signal): void {
-    const early = this.#early.get(signal.id);
-    if (early === undefined) this.#early.set(signal.id, [signal]);
-    else early.splice(early.findLastIndex(({ number }) => number < signal.number) + 1, 0, signal);
+  #bufferSignal(signal: Signal): void {
+    const buffered = this.#bufferedSignals.get(signal.id);
+    if (buffered === undefined) this.#bufferedSignals.set(signal.id, [signal]);
+    else buffered.splice(buffered.findLastIndex(({ number }) => number < signal.number) + 1, 0, signal);
   }
 
   #dropSignals(id: string, out: Effects): void {

@@ -52,7 +52,7 @@ import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
 const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
-const FOLLOWED_MAX = 4_096; // the number of recent inputs whose loops are counted
+const TRACKED_INPUTS_MAX = 4_096; // the number of recent inputs whose loops are counted
 const NO_OPTIONS: InputOptions = {};
 
 export interface FlowActorOptions extends FlowPlan {
@@ -199,7 +199,7 @@ export class Workload implements Lifecycle {
     if (known !== undefined) return known;
     const input = { at, looped: 0, since: 0 };
     this.followed.set(correlation, input);
-    if (this.followed.size > FOLLOWED_MAX)
+    if (this.followed.size > TRACKED_INPUTS_MAX)
       for (const [oldest] of this.followed) {
         this.followed.delete(oldest);
         break;
@@ -275,12 +275,12 @@ export class Workload implements Lifecycle {
     const { agent } = parent.record;
     const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
     const id = (hex(now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
-    const about = { source: this.agentAddress(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
+    const fields = { source: this.agentAddress(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
     this.trackInput(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
     this.route(
-      { id, type, data, ...about, ...parent.trace, ...pickUser(parent.record) },
+      { id, type, data, ...fields, ...parent.trace, ...pickUser(parent.record) },
       { resultId: id, options },
       context,
       out,
@@ -332,14 +332,14 @@ export class Workload implements Lifecycle {
     const caller = this.items.get(record.caller?.key ?? '');
     const callers =
       caller === undefined ? {} : { owner: caller.key, callers: this.calls.callerChain(caller, (one) => this.laneFor(one)) };
-    const about = {
+    const fields = {
       agent: record.agent,
       isAwaited: true,
       ...callers,
       ...this.#trackingFields(message),
       ...(options && { options }),
     } as const;
-    this.partition!.forward(record.remote!, message, about, out);
+    this.partition!.forward(record.remote!, message, fields, out);
     standIn.message = null;
   }
 
@@ -402,13 +402,13 @@ export class Workload implements Lifecycle {
   }
 
   /** Applies the outcome of an approval request to an item that is not running. */
-  applyApproval(item: Item, held: ApprovalOutcome, context: Context, out: ColdEffects): void {
+  applyApproval(item: Item, outcome: ApprovalOutcome, context: Context, out: ColdEffects): void {
     this.#unsuspend(item);
-    if (held === 'wait') {
+    if (outcome === 'wait') {
       this.suspend(item, 'approval');
       this.event(item, 'paused', { detail: 'it waits for approval' }, out);
-    } else if (held === 'start') this.requeue(item);
-    else if (!this.recovery.decline(item, held, context, out)) this.recovery.failPermanently(item, held, context, out);
+    } else if (outcome === 'start') this.requeue(item);
+    else if (!this.recovery.decline(item, outcome, context, out)) this.recovery.failPermanently(item, outcome, context, out);
   }
 
   /** Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests. */
@@ -431,7 +431,7 @@ export class Workload implements Lifecycle {
     // original sender, so that policies apply to the agent that made it.
     const { source, time } =
       request.to === undefined ? { source: this.agentAddress(caller.record.agent), time: now } : caller.message!;
-    const about = {
+    const fields = {
       source,
       time,
       correlation,
@@ -440,22 +440,22 @@ export class Workload implements Lifecycle {
       ...caller.trace,
       ...pickUser(caller.record),
     };
-    for (const [place, staged] of list.entries()) {
+    for (const [listIndex, staged] of list.entries()) {
       const { index, data, id } =
-        request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: place, data: staged };
+        request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
       // In a repeated call, the callee may already be an open item, because its own dead letter was retried first.
-      const open = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
-      const callee = open ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...about }, now, out);
+      const openCallee = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
+      const callee = openCallee ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...fields }, now, out);
       callee.record.caller =
         kind === 'call'
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
           : { key: caller.key, at, index };
-      if (open === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
-      const neighbour = placementAgent(this.queueFor(callee).agent, type, data);
-      if (neighbour !== undefined) callee.record.placedWith = neighbour;
-      if (open === undefined) callee.record.deferred = true;
-      else this.recovery.adopt(open, context, out);
-      if (open === undefined && place >= concurrency) callee.message = null;
+      if (openCallee === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
+      const placedWithAgent = placementAgent(this.queueFor(callee).agent, type, data);
+      if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;
+      if (openCallee === undefined) callee.record.deferred = true;
+      else this.recovery.adopt(openCallee, context, out);
+      if (openCallee === undefined && listIndex >= concurrency) callee.message = null;
       this.items.save(callee);
       this.calls.add(callee);
     }
@@ -469,7 +469,7 @@ export class Workload implements Lifecycle {
    */
   leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[] {
     const callees = this.calls.openCallees(caller.key, at);
-    for (const callee of callees) this.#leave(caller, callee, out);
+    for (const callee of callees) this.#detachCallee(caller, callee, out);
     this.calls.detach(caller.key, at);
     return callees;
   }
@@ -531,7 +531,7 @@ export class Workload implements Lifecycle {
     const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name };
     const { open } = this.calls.get(key, at)!;
     open.delete(callee);
-    if (ending.error !== undefined) this.#leave(caller, callee, out);
+    if (ending.error !== undefined) this.#detachCallee(caller, callee, out);
     callee.record.caller = undefined;
     if (ending.error !== undefined) return this.#failCall(caller, operation, ending.error, context, out);
     if (index !== undefined) this.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
@@ -545,7 +545,7 @@ export class Workload implements Lifecycle {
    * Detaches a callee from its caller. If the callee has started, both record the link (`owner`, `leftIn` and a `left` log
    * entry), so that a repeated call can continue it.
    */
-  #leave(caller: Item, callee: Item, out: Effects): void {
+  #detachCallee(caller: Item, callee: Item, out: Effects): void {
     const { record, id } = callee;
     const { at, index = 0, reserve } = record.caller!;
     if (reserve !== undefined) this.onReservedCallEnded(caller, at, out);

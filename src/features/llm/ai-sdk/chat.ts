@@ -26,9 +26,9 @@ export function chatAgent<Tools extends ToolSet = {}>(
   return defineChat<ModelMessage, DurableOptions>(name, options, {
     rules: DURABLE_RULES,
     item: (role, content) => ({ role, content }),
-    async answer(messages, message, ctx, own) {
+    async answer(messages, message, ctx, durableOptions) {
       const given: unknown = typeof settings === 'function' ? await settings(message, ctx) : settings;
-      const agent = new ToolLoopAgent(durable(ctx, given as ToolLoopAgentSettings, own));
+      const agent = new ToolLoopAgent(durable(ctx, given as ToolLoopAgentSettings, durableOptions));
       const { text, responseMessages: items } = await agent.generate({ messages });
       const unanswered = findUnanswered(items);
       if (unanswered === undefined) return { text, items };

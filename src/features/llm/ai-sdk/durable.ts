@@ -23,15 +23,15 @@ interface ApprovalQuery {
   readonly messages: ModelMessage[];
 }
 
-type Ask<A extends unknown[], R> = (...args: A) => R | PromiseLike<R>;
+type MaybeAsyncFunction<A extends unknown[], R> = (...args: A) => R | PromiseLike<R>;
 type ToolApproval =
-  | Ask<[ApprovalQuery], ToolApprovalStatus>
-  | Readonly<Record<string, ToolApprovalStatus | Ask<[unknown, object], ToolApprovalStatus>>>;
+  | MaybeAsyncFunction<[ApprovalQuery], ToolApprovalStatus>
+  | Readonly<Record<string, ToolApprovalStatus | MaybeAsyncFunction<[unknown, object], ToolApprovalStatus>>>;
 
 interface Settings extends Partial<ModelSettings> {
   readonly toolApproval?: ToolApproval;
-  readonly prepareStep?: Ask<[unknown], Settings | undefined>;
-  readonly prepareCall?: Ask<[unknown], Settings | undefined>;
+  readonly prepareStep?: MaybeAsyncFunction<[unknown], Settings | undefined>;
+  readonly prepareCall?: MaybeAsyncFunction<[unknown], Settings | undefined>;
 }
 
 export const someSettings: ReturnType<typeof is.rule> = is.rule(
@@ -56,7 +56,7 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
   const wrapped = new WeakSet<object>();
   // The tool calls that the approval hook has allowed and that have not run yet.
   const authorized = new Set<string>();
-  const once = <T>(value: T, wrap: (value: T) => T): T => {
+  const wrapOnce = <T>(value: T, wrap: (value: T) => T): T => {
     if (wrapped.has(value as object)) return value;
     const result = wrap(value);
     wrapped.add(result as object);
@@ -64,18 +64,18 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
   };
 
   const wrapTool = (name: string, tool: ToolSet[string]): ToolSet[string] => {
-    const execute = tool.execute as Ask<[unknown, object], unknown> | undefined;
+    const execute = tool.execute as MaybeAsyncFunction<[unknown, object], unknown> | undefined;
     if (execute === undefined) return tool;
-    const run = async (input: unknown, how: { toolCallId: string; abortSignal?: AbortSignal }): Promise<unknown> => {
-      const call: ToolCall = { id: how.toolCallId, name, input, isDynamic: tool.type === 'dynamic' };
+    const run = async (input: unknown, executeOptions: { toolCallId: string; abortSignal?: AbortSignal }): Promise<unknown> => {
+      const call: ToolCall = { id: executeOptions.toolCallId, name, input, isDynamic: tool.type === 'dynamic' };
       // Authorize the call here if the approval hook has not done so. That happens if the caller has replaced `toolApproval`, or
       // if another tool calls this tool.
       if (!authorized.delete(call.id + name)) {
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
       }
-      return await calls.tool(call, how.abortSignal, (abortSignal) =>
-        finalOutput(execute.call(tool, input, { ...how, abortSignal })),
+      return await calls.tool(call, executeOptions.abortSignal, (abortSignal) =>
+        finalOutput(execute.call(tool, input, { ...executeOptions, abortSignal })),
       );
     };
     return { ...tool, execute: run } as ToolSet[string];
@@ -84,10 +84,10 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
   // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets Skein decide and wait for a
   // person. `not-applicable` tells the SDK to run the tool without asking again.
   const wrapApproval =
-    (own: ToolApproval): ToolApproval =>
+    (appApproval: ToolApproval): ToolApproval =>
     async (query: ApprovalQuery): Promise<ToolApprovalStatus> => {
       const { toolCallId: id, toolName: name, input, providerExecuted, dynamic } = query.toolCall;
-      const status = await askApplication(own, query);
+      const status = await evaluateAppApproval(appApproval, query);
       if (providerExecuted === true || query.tools?.[name]?.execute === undefined) return status;
       const { type, reason } = typeof status === 'object' ? status : { type: status, reason: undefined };
       const verdict = await calls.authorize(
@@ -102,16 +102,18 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
     };
 
   const wrapModel = (given: Settings | undefined): object | undefined => {
-    const own: unknown = given?.model;
-    return own === undefined ? given : { ...given, model: once(own, (model) => durableModel(calls, model as LanguageModel)) };
+    const givenModel: unknown = given?.model;
+    return givenModel === undefined
+      ? given
+      : { ...given, model: wrapOnce(givenModel, (model) => durableModel(calls, model as LanguageModel)) };
   };
 
   const wrap = (given: Settings): Settings => {
     const { tools, toolApproval = {}, prepareStep, prepareCall } = given;
-    const entries = Object.entries(tools ?? {}).map(([name, tool]) => [name, once(tool, (one) => wrapTool(name, one))]);
+    const entries = Object.entries(tools ?? {}).map(([name, tool]) => [name, wrapOnce(tool, (one) => wrapTool(name, one))]);
     const result: Record<string, unknown> = {
       ...wrapModel(given),
-      toolApproval: once(toolApproval, wrapApproval),
+      toolApproval: wrapOnce(toolApproval, wrapApproval),
       maxRetries: 0,
     };
     if (tools) result.tools = Object.fromEntries(entries);
@@ -123,15 +125,15 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
 }
 
 /** Evaluates the application's own approval settings, as the AI SDK would without Skein. */
-async function askApplication(own: ToolApproval, query: ApprovalQuery): Promise<ToolApprovalStatus> {
-  if (typeof own === 'function') return await own(query);
+async function evaluateAppApproval(appApproval: ToolApproval, query: ApprovalQuery): Promise<ToolApprovalStatus> {
+  if (typeof appApproval === 'function') return await appApproval(query);
   const { toolCall, tools, toolsContext, runtimeContext, messages } = query;
   const { toolCallId, toolName, input } = toolCall;
   const context = toolsContext?.[toolName];
-  const rule = Object.hasOwn(own, toolName) ? own[toolName] : undefined;
+  const rule = Object.hasOwn(appApproval, toolName) ? appApproval[toolName] : undefined;
   if (typeof rule === 'function') return await rule(input, { toolCallId, messages, toolContext: context, runtimeContext });
   if (rule != null) return rule;
-  const needs = tools?.[toolName]?.needsApproval as boolean | Ask<[unknown, object], boolean> | undefined;
+  const needs = tools?.[toolName]?.needsApproval as boolean | MaybeAsyncFunction<[unknown, object], boolean> | undefined;
   return (typeof needs === 'function' ? await needs(input, { toolCallId, messages, context }) : needs)
     ? 'user-approval'
     : undefined;

@@ -51,7 +51,7 @@ export async function learnFacts(
 ): Promise<readonly memory.LearnRequest[]> {
   checkArgument('learnFacts', 'conversation', conversation, typeof conversation === 'string' ? is.string : is.listOf(is.object));
   checkArgument('learnFacts', 'options', options, is.object);
-  const { model, instructions = INSTRUCTIONS, ...how } = options;
+  const { model, instructions = INSTRUCTIONS, ...durableOptions } = options;
   const transcript = typeof conversation === 'string' ? conversation : conversation.flatMap(transcriptLines).join('\n');
   if (transcript.trim() === '') return [];
   const { time } = ctx.message;
@@ -62,7 +62,7 @@ export async function learnFacts(
     [...related, ...(await ctx.recall({ limit: KNOWN_MAX }))].map(({ text, subject }) => [text, { text, subject }]),
   );
   const { output } = await sdk().generateText({
-    ...durable(ctx, { model }, { ...how, stream: false }),
+    ...durable(ctx, { model }, { ...durableOptions, stream: false }),
     instructions,
     prompt: JSON.stringify({
       today: new Date(time).toISOString().slice(0, 10),
@@ -74,9 +74,9 @@ export async function learnFacts(
   const facts = Array.isArray(output?.facts) ? output.facts.map((one: Extracted) => toLearnRequest(one, time)) : null;
   if (facts?.every((one) => memory.LearnIntent.check(one)) !== true)
     throw new NonRetryableError('learnFacts: the model did not return a valid list of facts');
-  const fresh = facts.filter(({ text }) => !known.has(text));
-  for (const fact of fresh) ctx.learn(fact);
-  return fresh;
+  const newFacts = facts.filter(({ text }) => !known.has(text));
+  for (const fact of newFacts) ctx.learn(fact);
+  return newFacts;
 }
 
 function toLearnRequest(fact: Extracted | null, now: number): memory.LearnRequest {

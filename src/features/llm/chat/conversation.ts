@@ -157,15 +157,15 @@ export class Conversation {
 
   /** Waits for the end of a turn, and returns the user's text and the answer's chunks. */
   async read(id: string): Promise<{ text: string | undefined; chunks: UiChunk[]; state: EndState }> {
-    let kept: { readonly part: number; readonly data: unknown }[] = [];
+    let chunkEvents: { readonly part: number; readonly data: unknown }[] = [];
     let state: EndState = 'failed';
     for await (const event of this.fleet.stream(id))
-      if (event.type === 'chunk') kept.push(event);
-      else if (event.type === 'discard') kept = kept.filter(({ part }) => part !== (event.part ?? part));
+      if (event.type === 'chunk') chunkEvents.push(event);
+      else if (event.type === 'discard') chunkEvents = chunkEvents.filter(({ part }) => part !== (event.part ?? part));
       else ({ state } = event);
     const ui = new UiChunks();
-    const chunks = [...kept.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)];
-    return { text: (kept.find(({ data }) => isPrompt(data))?.data as UiChunk | undefined)?.text, chunks, state };
+    const chunks = [...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)];
+    return { text: (chunkEvents.find(({ data }) => isPrompt(data))?.data as UiChunk | undefined)?.text, chunks, state };
   }
 
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */

@@ -109,12 +109,12 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     // A retry has discarded chunks that the page cannot take back.
     if (chunks === null) return yield [RESTARTED];
     const last = chunks.at(-1);
-    const asked = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
+    const pendingApprovalId = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
     next = events.next();
     next.catch(() => {}); // avoids an unhandled rejection if the reader leaves first
-    if (isSkipping) isSkipping = asked !== after;
-    else if (asked !== undefined) {
-      const isWaiting = await waitsForUser(() => conversation.requestFor(turnId, asked), next);
+    if (isSkipping) isSkipping = pendingApprovalId !== after;
+    else if (pendingApprovalId !== undefined) {
+      const isWaiting = await waitsForUser(() => conversation.requestFor(turnId, pendingApprovalId), next);
       yield chunks;
       if (isWaiting) return;
     } else if (chunks.length > 0) yield chunks;
@@ -128,9 +128,9 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
  * stream continues (false).
  */
 async function waitsForUser(findRequest: () => Promise<unknown>, nextEvent: Promise<unknown>): Promise<boolean> {
-  const hasMoved = nextEvent.then(() => true);
+  const streamContinued = nextEvent.then(() => true);
   /* oxlint-disable no-await-in-loop -- polling */
-  for (let ms = POLL_MS.first; !(await Promise.race([hasMoved, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max))
+  for (let ms = POLL_MS.first; !(await Promise.race([streamContinued, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max))
     if ((await findRequest()) !== undefined) return true;
   /* oxlint-enable no-await-in-loop */
   return false;

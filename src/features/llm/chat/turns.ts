@@ -105,28 +105,34 @@ export function defineChat<Item, O extends DurableOptions>(
       `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }`,
     );
   // Split the options into those for `agent` and those for the SDK adapter.
-  const { limits = [], own = [] } = Object.groupBy(Object.entries(options), ([key]) => (key in sdk.rules ? 'own' : 'limits'));
+  const { limits = [], own: adapterOptions = [] } = Object.groupBy(Object.entries(options), ([key]) =>
+    key in sdk.rules ? 'own' : 'limits',
+  );
   const contract = chatContract(name);
   const definition = { ...LIMITS, ...Object.fromEntries(limits), offers: [contract], state: [] as Turn<Item>[] };
 
   const defined = agent(name, definition, async (message, ctx) => {
     const turns = [...ctx.state];
-    const begin = (id: string, { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>, items: Item[]): void => {
+    const appendTurn = (
+      id: string,
+      { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>,
+      items: Item[],
+    ): void => {
       // Find the turn to replace, or -1 for none. A retried dead letter replaces nothing: it is already in the history as an
       // unfinished turn, and must not remove the turns that followed it.
-      const from =
+      const replacedIndex =
         replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => turn.messageId === messageId);
-      if (from >= 0) turns.length = from;
+      if (replacedIndex >= 0) turns.length = replacedIndex;
       turns.push({ id, ...(messageId !== undefined && { messageId }), items });
     };
     for (const { id, exchange, ...identity } of message.unfinished ?? [])
       if (!turns.some((turn) => turn.id === id))
-        begin(id, identity, exchange ? [sdk.item('user', exchange.text), sdk.item('assistant', exchange.answer)] : []);
+        appendTurn(id, identity, exchange ? [sdk.item('user', exchange.text), sdk.item('assistant', exchange.answer)] : []);
     const items = [sdk.item('user', message.text)];
-    begin(ctx.message.id, message, items);
+    appendTurn(ctx.message.id, message, items);
     void ctx.write({ type: 'user', text: message.text });
     const history = turns.flatMap((turn) => turn.items);
-    const answer = await sdk.answer(history, message, ctx as AgentContext, Object.fromEntries(own) as O);
+    const answer = await sdk.answer(history, message, ctx as AgentContext, Object.fromEntries(adapterOptions) as O);
     // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
     // state only by what that turn appends.
     items.push(...(JSON.parse(JSON.stringify(answer.items)) as Item[]));

@@ -61,7 +61,7 @@ export class UiChunks {
     if (type.startsWith('tool-output-')) this.#openCalls.delete(toolCallId);
     if (type === 'tool-approval-request') {
       this.#openCalls.set(toolCallId, true);
-      before.push(...this.#allowOthers());
+      before.push(...this.#approveOtherCalls());
     }
     return [...before, chunk];
   }
@@ -108,9 +108,9 @@ export class UiChunks {
    * Marks the model step's other open tool calls as approved. The SDK's `useChat` hook sends the user's decision on a call only
    * when no other call is undecided.
    */
-  #allowOthers(): UiChunk[] {
-    return [...this.#openCalls].flatMap(([toolCallId, isAsked]) => {
-      if (isAsked) return [];
+  #approveOtherCalls(): UiChunk[] {
+    return [...this.#openCalls].flatMap(([toolCallId, hasApprovalRequest]) => {
+      if (hasApprovalRequest) return [];
       this.#openCalls.set(toolCallId, true);
       const approvalId = `allowed ${toolCallId}`;
       return [

@@ -79,17 +79,17 @@ export async function durableRun<A extends AnyAgent>(
   };
 
   // Wraps an agent's model and tools, and the agents that it hands off to.
-  const wrapAgent = (own: AnyAgent): AnyAgent => {
-    const known = agents.get(own);
+  const wrapAgent = (original: AnyAgent): AnyAgent => {
+    const known = agents.get(original);
     if (known !== undefined) return known;
-    if ('capabilities' in own)
-      throw asFinal(new InvalidOptionError(`the tools of the sandbox agent ${own.name} cannot run as steps; use an Agent`));
-    const wrapped = Object.create(own) as AnyAgent;
-    agents.set(own, wrapped);
-    wrapped.model = wrapModel(own.model, own.name);
-    wrapped.getAllTools = async (...args) => (await own.getAllTools(...args)).map(wrapTool);
+    if ('capabilities' in original)
+      throw asFinal(new InvalidOptionError(`the tools of the sandbox agent ${original.name} cannot run as steps; use an Agent`));
+    const wrapped = Object.create(original) as AnyAgent;
+    agents.set(original, wrapped);
+    wrapped.model = wrapModel(original.model, original.name);
+    wrapped.getAllTools = async (...args) => (await original.getAllTools(...args)).map(wrapTool);
     wrapped.getEnabledHandoffs = async (run) =>
-      (await own.getEnabledHandoffs(run)).map((handoff) =>
+      (await original.getEnabledHandoffs(run)).map((handoff) =>
         handoff.clone({
           agent: wrapAgent(handoff.agent),
           agentName: handoff.agentName,

@@ -29,8 +29,10 @@ export function durableModel(calls: DurableCalls, model: Model, name: string): M
         ],
         signal: request.signal,
         async run(attempt) {
-          const own = { ...request, signal: attempt.signal };
-          const response: Response = await (calls.streams ? readStream(model, own, attempt, name) : model.getResponse(own));
+          const attemptRequest = { ...request, signal: attempt.signal };
+          const response: Response = await (calls.streams
+            ? readStream(model, attemptRequest, attempt, name)
+            : model.getResponse(attemptRequest));
           const { inputTokens, outputTokens, totalTokens, inputTokensDetails, outputTokensDetails } = new Usage(response.usage);
           const counts = { inputTokens, outputTokens, totalTokens };
           const usage = { ...counts, inputTokensDetails, outputTokensDetails };

@@ -185,10 +185,11 @@ export function mayHold(host: string, scope: string, { replicas, region, members
 /** Returns all hosts that may replicate the scope. */
 export function eligibleHosts(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
   const regionByHost = new Map<string, string | null>();
-  for (const { host, region: at } of [...replicas, ...(members ?? [])]) if (!regionByHost.has(host)) regionByHost.set(host, at);
+  for (const { host, region: hostRegion } of [...replicas, ...(members ?? [])])
+    if (!regionByHost.has(host)) regionByHost.set(host, hostRegion);
   return isInstanceScope(scope)
     ? []
-    : [...regionByHost].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
+    : [...regionByHost].flatMap(([host, hostRegion]) => (region === null || hostRegion === region ? [host] : []));
 }
 
 /** Whether operations signed by another host's key are accepted in the scope. */
@@ -216,9 +217,9 @@ export function validOperationCount(key: string, epoch: number, { members, forme
 }
 
 /** Whether a signing key may attribute its writes in this scope to the agent `claimedAgent`. */
-export function mayWriteAs(key: string, named: string, scope: string, settings: ScopeSettings): boolean {
+export function mayWriteAs(key: string, claimedAgent: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
-  if (members !== null) return [...members, ...former].some((each) => each.key === key && each.agent === named);
-  if (scope.startsWith('agent/')) return named.endsWith(baseScopeName(scope).slice('agent'.length));
+  if (members !== null) return [...members, ...former].some((each) => each.key === key && each.agent === claimedAgent);
+  if (scope.startsWith('agent/')) return claimedAgent.endsWith(baseScopeName(scope).slice('agent'.length));
   return isKnownWriter(key, settings);
 }

@@ -76,12 +76,13 @@ export class Backlog {
    * `hasPending` means that some entries are still stale. `futureDatedLogs` have operations with a future timestamp. Those
    * operations take effect when their time comes, possibly while the host is down, so their logs always stay in the mark.
    */
-  takeMark(hasPending: boolean, early: readonly Log[]): Json | undefined {
-    for (const log of early) this.#markPendingFrom(log, log.folded);
+  takeMark(hasPending: boolean, futureDatedLogs: readonly Log[]): Json | undefined {
+    for (const log of futureDatedLogs) this.#markPendingFrom(log, log.folded);
     if (!hasPending) {
       this.#isMarkStale ||= this.#isAllStale;
       this.#isAllStale = false;
-      for (const log of this.#firstPending.keys()) if (!early.includes(log)) this.#isMarkStale = this.#firstPending.delete(log);
+      for (const log of this.#firstPending.keys())
+        if (!futureDatedLogs.includes(log)) this.#isMarkStale = this.#firstPending.delete(log);
     }
     if (!this.#isMarkStale) return undefined;
     this.#isMarkStale = false;

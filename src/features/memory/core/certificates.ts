@@ -27,10 +27,10 @@ const CHECKED_MAX = 10_000;
  */
 export function createQuorumCheck(
   config: Pick<MemoryConfig, 'voters' | 'quorum'>,
-  own: Uint8Array,
+  ownKey: Uint8Array,
   anyReplica = false,
 ): DerivationRules['certified'] {
-  const voters = new Set(config.voters.length === 0 ? [hex(own)] : config.voters);
+  const voters = new Set(config.voters.length === 0 ? [hex(ownKey)] : config.voters);
   const checked = new Map<string, boolean>();
   return (scope, statement, votes) => {
     const signers = new Set<string>();

@@ -60,8 +60,8 @@ export function mergeCompactedLog(theirs: CompactedLog, scope: Scope): Compacted
   const rows = longer.rows.map((row) => {
     const other = others.get(row.sequence);
     const mask = row.sequence < (shorter?.mark.length ?? 0) ? (row.mask & (other?.mask ?? 0)) >>> 0 : row.mask;
-    const gone = mask === 0 || other?.stripped === true || log.erasing.has(row.sequence);
-    return { ...(gone ? withoutPayload(row, scope.options.crypto) : row), mask };
+    const dropsRowPayload = mask === 0 || other?.stripped === true || log.erasing.has(row.sequence);
+    return { ...(dropsRowPayload ? withoutPayload(row, scope.options.crypto) : row), mask };
   });
   return { ...longer, rows };
 }

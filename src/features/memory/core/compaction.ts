@@ -107,8 +107,8 @@ export class Compaction {
 
   /** Sets the log's compaction point to its last signature (`log.marks`) at or before `length`. */
   #setPoint(log: Log, length: number): void {
-    const most = Math.min(length, log.folded, log.frozenAt ?? length);
-    const end = log.marks.findLast((each) => each.length <= most);
+    const limit = Math.min(length, log.folded, log.frozenAt ?? length);
+    const end = log.marks.findLast((each) => each.length <= limit);
     if (end !== undefined && end.length > log.base) this.#points.set(log, end);
     else this.#points.delete(log);
   }
@@ -302,9 +302,13 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
   const [epoch, base] = [input.varint(), input.varint()];
   const chain = input.raw(32).slice();
   const signature = input.raw(SIGNATURE_BYTES).slice();
-  const names = input.varint();
-  if (input.failed || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || names > input.end - input.at) return null;
-  const named = Array.from({ length: names }, () => ({ author: input.raw(AUTHOR_BYTES).slice(), epoch: input.varint() }));
+  const referencedLogCount = input.varint();
+  if (input.failed || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || referencedLogCount > input.end - input.at)
+    return null;
+  const named = Array.from({ length: referencedLogCount }, () => ({
+    author: input.raw(AUTHOR_BYTES).slice(),
+    epoch: input.varint(),
+  }));
   const length = input.varint();
   if (input.failed || length === 0 || length > input.end - input.at || named.some((each) => each.epoch > EPOCH_MAX)) return null;
   const rows: CompactedRow[] = [];
@@ -324,7 +328,8 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
     const stripped = input.byte() === 1;
     const bytes = input.raw(input.varint());
     const reader = new ByteReader(bytes);
-    if (input.failed || !operation.readHeader(reader, 0, -1, Infinity) || !refersToKnownLogs(operation, names)) return null;
+    if (input.failed || !operation.readHeader(reader, 0, -1, Infinity) || !refersToKnownLogs(operation, referencedLogCount))
+      return null;
     if (stripped ? bytes.length - reader.at !== 32 : !operation.skipPayload(reader) || reader.at !== bytes.length) return null;
     if (operation.sealed !== (keys !== null && operation.payloadLength > 0)) return null;
     if (operation.sealed && !stripped) keys!.used.add(operation.key);
@@ -337,10 +342,10 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
  * Whether an operation refers only to its own log and to the first `referencedLogCount` entries in its log's table of referenced
  * logs.
  */
-function refersToKnownLogs({ recordLog, supersedes, sources }: OperationReader, names: number): boolean {
-  for (let i = 0; i < supersedes.length; i += 3) if (supersedes[i]! > names) return false;
-  for (let i = 0; i < sources.length; i += 2) if (sources[i]! > names) return false;
-  return recordLog <= names;
+function refersToKnownLogs({ recordLog, supersedes, sources }: OperationReader, referencedLogCount: number): boolean {
+  for (let i = 0; i < supersedes.length; i += 3) if (supersedes[i]! > referencedLogCount) return false;
+  for (let i = 0; i < sources.length; i += 2) if (sources[i]! > referencedLogCount) return false;
+  return recordLog <= referencedLogCount;
 }
 
 /**

@@ -45,20 +45,20 @@ export class ConflictResolver implements MemoryPart {
   readonly #config: MemoryConfig;
   readonly #host: string;
   readonly #ownKey: Uint8Array;
-  readonly #rights: PolicyCheck;
+  readonly #policy: PolicyCheck;
   readonly #open: Map<string, memory.Conflict> = new Map();
   /** By conflict id, the coordination store key of the election that this host entered. */
   readonly #electionKeys: Map<string, string> = new Map();
   /** The ids of the conflicts that the user's handler is working on. `#queued` has the ids of those that wait for the handler. */
-  readonly #merging = new Set<string>();
+  readonly #inHandler = new Set<string>();
   readonly #queued = new Set<string>();
 
-  constructor(scopes: ScopeRegistry, config: MemoryConfig, host: string, own: Uint8Array, rights: PolicyCheck) {
-    this.#rights = rights;
+  constructor(scopes: ScopeRegistry, config: MemoryConfig, host: string, ownKey: Uint8Array, policy: PolicyCheck) {
+    this.#policy = policy;
     this.#scopes = scopes;
     this.#config = config;
     this.#host = host;
-    this.#ownKey = own;
+    this.#ownKey = ownKey;
   }
 
   get handles(): readonly MessageHandler[] {
@@ -130,8 +130,8 @@ export class ConflictResolver implements MemoryPart {
   outcome(key: string, outcome: Outcome, turn: Turn): void {
     const [, id = '', election] = key.split('/');
     if (election === undefined) {
-      this.#merging.delete(id);
-      this.#mergeQueued(turn);
+      this.#inHandler.delete(id);
+      this.#startQueuedHandlers(turn);
     }
     const conflict = this.#open.get(id);
     const value = outcome.status === 'done' ? outcome.value : null;
@@ -164,20 +164,20 @@ export class ConflictResolver implements MemoryPart {
     if (this.#config.conflicts[conflict.kind] === 'escalate') this.#askPerson(conflict, null, turn);
     if (!this.#config.handler) return;
     this.#queued.add(conflict.id);
-    this.#mergeQueued(turn);
+    this.#startQueuedHandlers(turn);
   }
 
-  #mergeQueued(turn: Turn): void {
+  #startQueuedHandlers(turn: Turn): void {
     for (const id of this.#queued) {
-      if (this.#merging.size >= MERGING_MAX) return;
+      if (this.#inHandler.size >= MERGING_MAX) return;
       this.#queued.delete(id);
       const open = this.#open.get(id);
-      if (open !== undefined) this.#merge(open, turn);
+      if (open !== undefined) this.#callHandler(open, turn);
     }
   }
 
   /** Starts the activity that passes the conflict to the user's handler. */
-  #merge(open: memory.Conflict, { now, out }: Turn): void {
+  #callHandler(open: memory.Conflict, { now, out }: Turn): void {
     const { sides = [] } = [...this.#scopes.getForWrite(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
     if (sides.length === 0) return; // resolved in the meantime
     const payload: memory.ConflictToMerge = {
@@ -187,7 +187,7 @@ export class ConflictResolver implements MemoryPart {
         return { ...side, object: each.object, truncated: side.text !== formatAnswer(each) };
       }),
     };
-    this.#merging.add(open.id);
+    this.#inHandler.add(open.id);
     out.perform(`${this.name}/${open.id}`, {
       name: CONFLICT_ACTIVITY,
       kind: 'idempotent',
@@ -220,7 +220,7 @@ export class ConflictResolver implements MemoryPart {
     }
     if (!mayWrite(requester, conflict.scope, settings!))
       return errorAnswer('denied', `${requester.name} has read-only access to ${conflict.scope}`);
-    const denied = this.#rights.refusal(incoming, conflict.scope);
+    const denied = this.#policy.refusal(incoming, conflict.scope);
     if (denied !== null) return denied;
     const answer = this.#resolve(conflict, verdict, requester.name, incoming);
     const { subject } = incoming.envelope; // the person on whose behalf the agent acts
@@ -267,8 +267,8 @@ export class ConflictResolver implements MemoryPart {
     // A fact has a subject, a relation and an object. The object must reflect the resolution, instead of keeping one side's
     // value.
     const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
-    const given = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
-    const resolvedObject = selected?.object ?? (objects.size === 0 ? null : given);
+    const mergedObject = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
+    const resolvedObject = selected?.object ?? (objects.size === 0 ? null : mergedObject);
     const object = resolvedObject === null ? {} : { object: resolvedObject.slice(0, OBJECT_CHARS_MAX) };
     if (entryIds.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
     // Link to the quoted sides, so that erasing one of them also erases the merged text.

@@ -112,11 +112,11 @@ export function periodsOverlap(
  * Returns the side that a resolution (`verdict`) selects, or null if it selects no single existing side. A side is `local` if it
  * was signed with `ownKey`, this host's public key.
  */
-export function selectedSide(conflict: FoundConflict, verdict: memory.Verdict, own: Uint8Array): LiveAnswer | null {
+export function selectedSide(conflict: FoundConflict, verdict: memory.Verdict, ownKey: Uint8Array): LiveAnswer | null {
   const { sides } = conflict;
   if ('side' in verdict) return sides[verdict.side] ?? null;
   if ('text' in verdict) return null;
-  const isLocalSide = (each: LiveAnswer): boolean => hex(each.key) === hex(own);
+  const isLocalSide = (each: LiveAnswer): boolean => hex(each.key) === hex(ownKey);
   switch (verdict.take) {
     case 'local':
       return sides.find(isLocalSide) ?? null;

@@ -42,9 +42,9 @@ export class Consolidation implements MemoryPart {
     return [on(memory.ConsolidateIntent, (data, incoming) => this.#begin(data, incoming))];
   }
 
-  #begin({ scope: named = 'agent' }: Data<typeof memory.ConsolidateIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+  #begin({ scope: requestedScope = 'agent' }: Data<typeof memory.ConsolidateIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker, envelope, now, out } = incoming;
-    const name = resolveScopeName(named, speaker);
+    const name = resolveScopeName(requestedScope, speaker);
     if (!mayWrite(speaker, name, this.#scopes.settings(name)))
       return errorAnswer('denied', `${speaker.name} may not write to ${name}`);
     const denied = this.#entries.rights.refusal(incoming, name);

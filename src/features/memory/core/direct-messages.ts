@@ -44,7 +44,7 @@ export class DirectMessages implements MemoryPart {
 
   get handles(): readonly MessageHandler[] {
     return [
-      on(memory.TellIntent, ({ to, text, question = null }, incoming) => this.#tell(to, text, question, null, incoming)),
+      on(memory.TellIntent, ({ to, text, question = null }, incoming) => this.#sendMessage(to, text, question, null, incoming)),
       on(memory.AskIntent, (data, incoming) => this.#ask(data, incoming)),
       on(memory.BroadcastIntent, (data, incoming) => this.#broadcast(data, incoming)),
       on(memory.ToldEvent, (data, incoming) => this.#onMessage(data, incoming)),
@@ -74,7 +74,7 @@ export class DirectMessages implements MemoryPart {
     out.send({ contract: memory.HeardEvent, data, audience: agent, subject: data.question ?? data.from });
   }
 
-  #tell(
+  #sendMessage(
     to: string,
     text: string,
     question: string | null,
@@ -93,7 +93,7 @@ export class DirectMessages implements MemoryPart {
       return errorAnswer('over-quota', `${QUESTIONS_MAX} questions are already pending: wait for answers`);
     const id = incoming.ctx.nextId();
     const until = incoming.now + timeout;
-    const sent = this.#tell(to, text, id, until, incoming);
+    const sent = this.#sendMessage(to, text, id, until, incoming);
     if (sent.ok) this.#put(id, { from: incoming.speaker.name, to, until, state: 'open' }, incoming.now, incoming.out);
     return sent;
   }
@@ -104,7 +104,7 @@ export class DirectMessages implements MemoryPart {
       return errorAnswer('denied', `${incoming.speaker.name} is not a member of ${federation}`);
     }
     for (const { agent, role } of members)
-      if (agent !== incoming.speaker.name && role !== 'relay') this.#tell(agent, text, null, null, incoming);
+      if (agent !== incoming.speaker.name && role !== 'relay') this.#sendMessage(agent, text, null, null, incoming);
     return { ok: true };
   }
 
@@ -115,21 +115,22 @@ export class DirectMessages implements MemoryPart {
   #onMessage({ from, to, text, question, until }: Data<typeof memory.ToldEvent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { source } = incoming.envelope;
     if (!this.#federations.mayActFor(source, from)) return errorAnswer('denied', `${source} may not act for ${from}`);
-    const asked = question === null ? undefined : this.#questions.get(question);
-    if (asked !== undefined && until === null) {
-      if (asked.to !== from || asked.from !== to) return errorAnswer('denied', `${from} was not asked ${question}`);
-      if (asked.state !== 'open') return { ok: true };
-      this.#put(question!, { ...asked, state: 'answered' }, incoming.now, incoming.out);
+    const pendingQuestion = question === null ? undefined : this.#questions.get(question);
+    if (pendingQuestion !== undefined && until === null) {
+      if (pendingQuestion.to !== from || pendingQuestion.from !== to)
+        return errorAnswer('denied', `${from} was not asked ${question}`);
+      if (pendingQuestion.state !== 'open') return { ok: true };
+      this.#put(question!, { ...pendingQuestion, state: 'answered' }, incoming.now, incoming.out);
       this.#notify(to, { from, text, question, until }, incoming.out);
       return { ok: true };
     }
     this.#notify(to, { from, text, question, until }, incoming.out);
-    const listener = { ...incoming, speaker: parseRequester(to, undefined, new Set()) };
+    const recipientTurn = { ...incoming, speaker: parseRequester(to, undefined, new Set()) };
     if (until !== null) {
       const expires = Math.max(incoming.now, until);
-      return this.#entries.attend(listener, `${from} asks (${question}): ${text}`.slice(0, memory.TEXT_CHARS_MAX), expires);
+      return this.#entries.attend(recipientTurn, `${from} asks (${question}): ${text}`.slice(0, memory.TEXT_CHARS_MAX), expires);
     }
-    return this.#entries.learn(listener, 'agent', { type: 'semantic', text, status: 'reported', origin: from });
+    return this.#entries.learn(recipientTurn, 'agent', { type: 'semantic', text, status: 'reported', origin: from });
   }
 
   #put(id: string, question: Question, now: Millis, out: Effects): void {

@@ -186,7 +186,7 @@ export function liveAnswers(scope: Scope, view: RecordView, rules: DerivationRul
     const dot = dotText(item);
     if (answers.has(dot)) continue;
     const writtenWith = (field: string): Value | undefined => siblingValue(view.fields.get(field), item);
-    const number = (field: string): number => clampInteger(writtenWith(field) ?? fieldValue(view, field), 1000);
+    const thousandths = (field: string): number => clampInteger(writtenWith(field) ?? fieldValue(view, field), 1000);
     const named = asText(writtenWith('author') ?? fieldValue(view, 'author'));
     const isName = named !== '' && named.length <= memory.WHO_CHARS_MAX;
     const speaker = isName ? rules.speaker(item.log.name.author, named) : null;
@@ -199,7 +199,7 @@ export function liveAnswers(scope: Scope, view: RecordView, rules: DerivationRul
       text: asText(writtenWith('text') ?? fieldValue(view, 'text')),
       object: object === null ? null : asText(object),
       // Confidence is capped by the authority inherited from the sources, and by the author's ceiling.
-      confidence: Math.min(number('confidence'), number('authority'), rules.ceiling(author)),
+      confidence: Math.min(thousandths('confidence'), thousandths('authority'), rules.ceiling(author)),
       at: item.log.stamp(item.sequence).ms,
     });
   }
@@ -319,10 +319,10 @@ export function isGoverned(scope: Scope, { groupStatement }: DerivationRules): b
 }
 
 /** Applies a conflict rule to several values and returns the text to show, or null if the conflict stays open. */
-function combinedText(chosen: ConflictChoice, answers: readonly LiveAnswer[], best: LiveAnswer): string | null {
-  if (typeof chosen === 'object') return customText(chosen, answers);
-  if (chosen === 'fork') return null;
-  return chosen === 'merge' ? concatenateAnswers(answers) : best.text;
+function combinedText(rule: ConflictChoice, answers: readonly LiveAnswer[], best: LiveAnswer): string | null {
+  if (typeof rule === 'object') return customText(rule, answers);
+  if (rule === 'fork') return null;
+  return rule === 'merge' ? concatenateAnswers(answers) : best.text;
 }
 
 /** Runs a custom rule. Returns null if it throws or does not return valid memory text. */
@@ -347,14 +347,14 @@ function readImportInfo(
  * writes, or when a peer ignores the contract's limits.
  */
 export function fitToRecord(entry: memory.EngramRecord): memory.EngramRecord {
-  if (fits(entry)) return entry;
+  if (fitsInRecord(entry)) return entry;
   const values = entry.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
   const reduced = { ...entry, values };
   const { scope, author, text } = reduced;
-  return fits(reduced) ? reduced : { ...truncateDeep(reduced, 64), scope, author, text, events: [], document: null };
+  return fitsInRecord(reduced) ? reduced : { ...truncateDeep(reduced, 64), scope, author, text, events: [], document: null };
 }
 
-function fits(entry: memory.EngramRecord): boolean {
+function fitsInRecord(entry: memory.EngramRecord): boolean {
   // JSON escaping turns one character into at most six, so most entries need not be serialized.
   return estimateChars(entry) * 6 <= RECORD_CHARS_MAX || canonicalJson(entry).length <= RECORD_CHARS_MAX;
 }
@@ -365,12 +365,12 @@ function estimateChars(value: unknown): number {
   return Object.values(value).reduce<number>((sum, each) => sum + 4 + estimateChars(each), 0);
 }
 
-/** Recursively truncates every string and array to `most` elements. */
-function truncateDeep<T>(value: T, most: number): T {
-  if (typeof value === 'string') return value.slice(0, most) as T;
+/** Recursively truncates every string and array to `limit` elements. */
+function truncateDeep<T>(value: T, limit: number): T {
+  if (typeof value === 'string') return value.slice(0, limit) as T;
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.slice(0, most).map((each) => truncateDeep(each as unknown, most)) as T;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, truncateDeep(each as unknown, most)])) as T;
+  if (Array.isArray(value)) return value.slice(0, limit).map((each) => truncateDeep(each as unknown, limit)) as T;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, truncateDeep(each as unknown, limit)])) as T;
 }
 
 /** Returns the hash that voters sign for a universal memory. It covers the memory's id, and the id and content of one write. */
@@ -497,9 +497,9 @@ function stringOrNull(value: Value): string | null {
   return typeof value === 'string' && value !== '' ? value : null;
 }
 
-/** Clamps a value to an integer from 0 to `most`. Anything but a number becomes 0. */
-function clampInteger(value: Value, most: number): number {
-  return typeof value === 'number' ? Math.min(most, Math.max(0, Math.trunc(value))) : 0;
+/** Clamps a value to an integer from 0 to `limit`. Anything but a number becomes 0. */
+function clampInteger(value: Value, limit: number): number {
+  return typeof value === 'number' ? Math.min(limit, Math.max(0, Math.trunc(value))) : 0;
 }
 
 function timeOrNull(value: Value): number | null {

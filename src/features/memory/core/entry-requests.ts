@@ -151,13 +151,15 @@ export class EntryRequests implements MemoryPart {
   }
 
   /** Creates a memory in `requestedScope`, with the sender as its author, if the sender may write there. */
-  learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
-    return isVerdict(input.relation) ? errorAnswer('invalid', DIRECT_VERDICT_MESSAGE) : this.#learn(incoming, named, input);
+  learn(incoming: MessageTurn, requestedScope: string, input: EntryInput): memory.MemoryAnswer {
+    return isVerification(input.relation)
+      ? errorAnswer('invalid', DIRECT_VERIFICATION_MESSAGE)
+      : this.#learn(incoming, requestedScope, input);
   }
 
-  #learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
+  #learn(incoming: MessageTurn, requestedScope: string, input: EntryInput): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
-    const name = resolveScopeName(named, requester);
+    const name = resolveScopeName(requestedScope, requester);
     const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
     const draft = this.#draft(input, requester);
@@ -245,19 +247,19 @@ export class EntryRequests implements MemoryPart {
     input: EntryInput,
   ): memory.MemoryAnswer {
     const { speaker: requester, out } = incoming;
-    const known = this.readIfAllowed(id, requester);
-    if (known === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
-    if (isVerdict(input.relation) || (isVerdict(known.relation) && Object.keys(input).length > 0))
-      return errorAnswer('invalid', DIRECT_VERDICT_MESSAGE);
+    const existing = this.readIfAllowed(id, requester);
+    if (existing === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (isVerification(input.relation) || (isVerification(existing.relation) && Object.keys(input).length > 0))
+      return errorAnswer('invalid', DIRECT_VERIFICATION_MESSAGE);
     const { name } = this.#scopes.findByEntryId(id)!;
     const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
     if (this.#scopes.findByEntryId(id)!.readPermission(id) === 'read' && Object.keys(input).length > 0) {
       return errorAnswer('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
     }
-    const isSigned =
+    const changesSignedContent =
       AGREED_FIELDS.some((field) => input[field] !== undefined) || input.links?.some(({ kind }) => kind === REPLACES);
-    if (isSigned === true && this.#scopes.findByEntryId(id)!.isGoverned) {
+    if (changesSignedContent === true && this.#scopes.findByEntryId(id)!.isGoverned) {
       return errorAnswer(
         'denied',
         `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
@@ -394,10 +396,10 @@ export class EntryRequests implements MemoryPart {
  */
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
-const DIRECT_VERDICT_MESSAGE = 'a verification cannot be written directly: call verify() on a memory of another agent';
+const DIRECT_VERIFICATION_MESSAGE = 'a verification cannot be written directly: call verify() on a memory of another agent';
 
 /** Whether a memory with this relation records a verification. */
-export function isVerdict(relation: string | null | undefined): boolean {
+export function isVerification(relation: string | null | undefined): boolean {
   return relation === TRUST_HOLDS || relation === TRUST_FAILS;
 }
 

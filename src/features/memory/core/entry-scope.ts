@@ -262,9 +262,9 @@ export class EntryScope {
     if (log.row(sequence) === -1) return true;
     if (this.scope.fold.targetRecord(dot) !== dot) return false;
     // Read all fields of the creating operation, including those that were overwritten since.
-    const began = liveItems({ live: [dot, 0xffff_ffff] }, this.scope.logs);
-    const named = began.find(({ field }) => ENTRY_FIELDS[field]?.name === 'author')?.value;
-    return named === undefined || named === author;
+    const createdItems = liveItems({ live: [dot, 0xffff_ffff] }, this.scope.logs);
+    const authorField = createdItems.find(({ field }) => ENTRY_FIELDS[field]?.name === 'author')?.value;
+    return authorField === undefined || authorField === author;
   }
 
   /** Returns the id of a skill's first version. */
@@ -275,7 +275,7 @@ export class EntryScope {
   }
 
   /** Whether a write is visible to readers on this host. `token` is the id of the write's operation. */
-  covers(token: string): boolean {
+  isWriteVisible(token: string): boolean {
     const dot = parseEntryId(this.scope, token);
     if (dot === null || this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!.folded <= dot % DOTS_PER_LOG) return false;
     const record = this.scope.fold.targetRecord(dot);
@@ -379,25 +379,25 @@ export class EntryScope {
    * first, because their callers may be waiting to read them.
    */
   refresh(work: { left: number } = { left: Infinity }): EntryChanges {
-    const found: RefreshResult = { engrams: new Map(), opened: [], closed: [] };
+    const changes: RefreshResult = { engrams: new Map(), opened: [], closed: [] };
     const { records } = this.#backlog;
-    const own = new Set(this.#localWrites.splice(0).slice(0, LOCAL_WRITES_MAX));
-    for (const record of own) if (records.delete(record)) this.#refreshRecord(record, found, work);
-    for (const record of own) {
+    const localRecords = new Set(this.#localWrites.splice(0).slice(0, LOCAL_WRITES_MAX));
+    for (const record of localRecords) if (records.delete(record)) this.#refreshRecord(record, changes, work);
+    for (const record of localRecords) {
       const group = this.#groupByRecord.get(record) ?? '';
       const changed = this.#dirtyGroups.get(group);
       if (changed === undefined) continue;
       this.#dirtyGroups.delete(group);
-      this.#evaluateGroup(group, changed, found, work);
+      this.#evaluateGroup(group, changed, changes, work);
     }
     while (work.left > 0) {
       const record = this.#backlog.next();
       const group = record === null ? this.#dirtyGroups.take() : undefined;
-      if (record !== null) this.#refreshRecord(record, found, work);
-      else if (group !== undefined) this.#evaluateGroup(...group, found, work);
+      if (record !== null) this.#refreshRecord(record, changes, work);
+      else if (group !== undefined) this.#evaluateGroup(...group, changes, work);
       else break;
     }
-    const { engrams: entries, opened, closed } = found;
+    const { engrams: entries, opened, closed } = changes;
     const gone = [...entries].filter(([, entry]) => entry === null).map(([record]) => formatEntryId(this.scope, record));
     return { engrams: [...entries.values()].filter((each) => each !== null).map(fitToRecord), gone, opened, closed };
   }
@@ -408,12 +408,12 @@ export class EntryScope {
   }
 
   /** Derives one record by itself. If it belongs to a group, its entry is reported later, when the group is evaluated. */
-  #refreshRecord(record: LocalDot, found: RefreshResult, work: { left: number }): void {
+  #refreshRecord(record: LocalDot, changes: RefreshResult, work: { left: number }): void {
     const derived = this.#derive(record);
     const { text = '', sources = [] } = derived?.engram ?? {};
     work.left -= 1 + Math.floor(text.length / TEXT_CHARS) + sources.length;
     const id = formatEntryId(this.scope, record);
-    this.#setConflict(id, derived === null ? null : this.#recordConflict(derived), found);
+    this.#setConflict(id, derived === null ? null : this.#recordConflict(derived), changes);
     for (const source of sources) this.#trackSource(source, parseEntryId(this.scope, source)).records.add(record);
     const dependents = this.#dependents.get(id);
     const authority = derived?.engram.authority ?? 1000;
@@ -427,7 +427,7 @@ export class EntryScope {
       this.#removeFromGroup(before, record);
       this.#markGroupDirty(before);
     }
-    if (group === undefined) found.engrams.set(record, derived?.engram ?? null);
+    if (group === undefined) changes.engrams.set(record, derived?.engram ?? null);
     else {
       this.#addToGroup(group, record, answerKey(derived!.engram));
       this.#markGroupDirty(group).add(record);
@@ -435,9 +435,9 @@ export class EntryScope {
   }
 
   /** Evaluates a group and reports its members' entries, because a conflict or a rule's choice affects all of them. */
-  #evaluateGroup(group: string, changed: Set<LocalDot>, found: RefreshResult, work: { left: number }): void {
+  #evaluateGroup(group: string, changed: Set<LocalDot>, changes: RefreshResult, work: { left: number }): void {
     const members = this.#readMembers(group);
-    this.#setConflict(group, this.#groupConflict(group, members), found);
+    this.#setConflict(group, this.#groupConflict(group, members), changes);
     const all = new Map<LocalDot, memory.EngramRecord | null>(members.map(({ record, engram: entry }) => [record, entry]));
     for (const record of changed) {
       if (all.size >= GROUP_MAX + CHANGED_MAX) break;
@@ -445,7 +445,7 @@ export class EntryScope {
       changed.delete(record);
     }
     if (changed.size > 0) this.#dirtyGroups.set(group, changed); // a group can have thousands of members, so defer the rest
-    for (const [record, entry] of all) found.engrams.set(record, entry === null ? null : this.#withGroupState(record, entry));
+    for (const [record, entry] of all) changes.engrams.set(record, entry === null ? null : this.#withGroupState(record, entry));
     work.left -= all.size;
   }
 
@@ -510,22 +510,22 @@ export class EntryScope {
   }
 
   readonly #choiceForType = (type: memory.MemoryType, fact: boolean): ConflictChoice =>
-    this.#choice(revisionConflictKind(type, fact));
+    this.#conflictRule(revisionConflictKind(type, fact));
 
   /** Applies the result of the group's evaluation to an entry: its end of validity, and whether it is contested or archived. */
-  #withGroupState(record: LocalDot, own: memory.EngramRecord): memory.EngramRecord {
+  #withGroupState(record: LocalDot, ungroupedEntry: memory.EngramRecord): memory.EngramRecord {
     const group = this.#groupByRecord.get(record);
-    if (group === undefined) return own;
-    const entry = withDerivedEnd(this.#groups.get(group)?.starts ?? [], own);
+    if (group === undefined) return ungroupedEntry;
+    const entry = withDerivedEnd(this.#groups.get(group)?.starts ?? [], ungroupedEntry);
     const conflict = this.#conflicts.get(group);
-    const rule = conflict === undefined ? null : this.#choice(conflict.kind);
+    const rule = conflict === undefined ? null : this.#conflictRule(conflict.kind);
     const staysOpen = rule === 'fork' || typeof rule === 'object'; // a custom rule only merges revisions of one memory
     if (staysOpen && conflict?.sides.some((each) => each.engram === entry.id) === true) {
       return { ...entry, contested: true, values: conflict.sides.map(formatAnswer) };
     }
     const chosen = this.#chosen.get(group);
     // The members that the rule did not select appear as archived, and can still be read.
-    return chosen === undefined || chosen === record || entry !== own ? entry : { ...entry, archived: true };
+    return chosen === undefined || chosen === record || entry !== ungroupedEntry ? entry : { ...entry, archived: true };
   }
 
   /**
@@ -563,7 +563,7 @@ export class EntryScope {
     return this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!.stamp(dot % DOTS_PER_LOG);
   }
 
-  #choice(kind: memory.ConflictKind): ConflictChoice {
+  #conflictRule(kind: memory.ConflictKind): ConflictChoice {
     const rule = this.#rules.conflicts[kind];
     return rule === 'escalate' ? 'fork' : rule;
   }
@@ -584,12 +584,12 @@ export class EntryScope {
    * successor.
    */
   #groupConflict(group: string, members: readonly Member[]): FoundConflict | null {
-    const skill = group.startsWith('skill ');
-    const starts = skill ? [] : datedValues(members.map(({ engram: entry }) => entry));
+    const isSkillGroup = group.startsWith('skill ');
+    const starts = isSkillGroup ? [] : datedValues(members.map(({ engram: entry }) => entry));
     const known = this.#groups.get(group);
     if (known !== undefined) known.starts = starts;
     const periods = new Map(members.map((each) => [each, withDerivedEnd(starts, each.engram)]));
-    const conflicting = skill
+    const conflicting = isSkillGroup
       ? // The versions that no other member refines.
         members.filter(({ engram: entry }) => !members.some(({ improves }) => improves === entry.id))
       : members.filter((a) =>
@@ -597,12 +597,17 @@ export class EntryScope {
         );
     const sides = conflicting.map(({ answer, engram: entry }) => ({ ...answer, engram: entry.id })).toSorted(newestFirst);
     const { subject = '', relation = '' } = members[0]?.engram ?? {};
-    const found = buildConflict(this.scope, skill ? 'skill' : 'belief', skill ? group.slice(6) : `${subject} ${relation}`, sides);
+    const found = buildConflict(
+      this.scope,
+      isSkillGroup ? 'skill' : 'belief',
+      isSkillGroup ? group.slice(6) : `${subject} ${relation}`,
+      sides,
+    );
     this.#chosen.delete(group);
-    const rule = this.#choice(skill ? 'skill' : 'belief');
-    if (skill || (found !== null && (rule === 'newest' || rule === 'highest-confidence'))) {
-      const scores = new Map(members.map((each) => [each, skill ? skillScore(each, members) : each.answer.confidence]));
-      const candidates = skill ? members : conflicting;
+    const rule = this.#conflictRule(isSkillGroup ? 'skill' : 'belief');
+    if (isSkillGroup || (found !== null && (rule === 'newest' || rule === 'highest-confidence'))) {
+      const scores = new Map(members.map((each) => [each, isSkillGroup ? skillScore(each, members) : each.answer.confidence]));
+      const candidates = isSkillGroup ? members : conflicting;
       const [best] = candidates.toSorted(
         (a, b) => (rule === 'newest' ? 0 : scores.get(b)! - scores.get(a)!) || newestFirst(a.answer, b.answer),
       );

@@ -87,7 +87,7 @@ export class Erasures {
   /** Called for each erased memory, possibly several times. Returns the agents with which the memory was shared. */
   onErased: (id: string, turn: Turn) => readonly string[] = () => [];
   readonly #scopes: ScopeRegistry;
-  readonly #rights: PolicyCheck;
+  readonly #policy: PolicyCheck;
   readonly #host: Requester;
   readonly #copies = new CopyIndex();
   readonly #tasks: Map<string, Task> = new Map();
@@ -97,11 +97,11 @@ export class Erasures {
   /**
    * Records whose text this host tried and failed to erase. They are not retried, because that would write operations forever.
    */
-  readonly #stuck: Set<string> = new Set();
+  readonly #unerasable: Set<string> = new Set();
 
-  constructor(scopes: ScopeRegistry, rights: PolicyCheck, host: string) {
+  constructor(scopes: ScopeRegistry, policy: PolicyCheck, host: string) {
     this.#scopes = scopes;
-    this.#rights = rights;
+    this.#policy = policy;
     this.#host = parseRequester(host, undefined, new Set([host]));
   }
 
@@ -189,7 +189,7 @@ export class Erasures {
     this.#copies.remove(id, turn.out);
     if (this.#handled.delete(id)) return;
     const job = newJob(this.#host);
-    if (!this.#stuck.has(id) && this.#mayWrite(scope) && hasUnerasedText(scope, id)) this.#schedule('rest', id, job, turn);
+    if (!this.#unerasable.has(id) && this.#mayWrite(scope) && hasUnerasedText(scope, id)) this.#schedule('rest', id, job, turn);
     this.#scheduleCopies(id, job, turn);
   }
 
@@ -198,7 +198,7 @@ export class Erasures {
     if (scope === null) return;
     if (kind === 'rest') {
       if (hasUnerasedText(scope, id)) eraseWithCopies(this.#scopes.getForWrite(scope.name, turn.out), id, turn.now);
-      if (hasUnerasedText(scope, id)) this.#stuck.add(id);
+      if (hasUnerasedText(scope, id)) this.#unerasable.add(id);
       return;
     }
     const tombstone = tombstoneKind(scope, id);
@@ -221,10 +221,10 @@ export class Erasures {
       this.#handled.add(id);
       this.#scheduleCopies(id, job, turn);
     }
-    for (const part of entry === null ? [] : this.#constituents(scope, entry, job.speaker)) {
-      const kept = this.#whyKept(scope, part, job.speaker);
-      if (kept !== null) job.kept.set(part.id, kept);
-      else this.#schedule(withCopies ? 'copy' : 'alone', part.id, job, turn);
+    for (const constituent of entry === null ? [] : this.#constituents(scope, entry, job.speaker)) {
+      const kept = this.#whyKept(scope, constituent, job.speaker);
+      if (kept !== null) job.kept.set(constituent.id, kept);
+      else this.#schedule(withCopies ? 'copy' : 'alone', constituent.id, job, turn);
     }
     return written;
   }
@@ -247,12 +247,12 @@ export class Erasures {
     const sources = entry.sources.length < 2 ? [] : read(entry.sources);
     const contentKeys = new Set(sources.map(contentKey));
     const hasAllSources = sources.length === entry.sources.length;
-    const isRepeated = contentKeys.size === 1 && (hasAllSources || isConsolidated(entry) || contentKeys.has(contentKey(entry)));
-    return isRepeated ? sources : read(mergedSideIds(entry));
+    const isDuplicate = contentKeys.size === 1 && (hasAllSources || isConsolidated(entry) || contentKeys.has(contentKey(entry)));
+    return isDuplicate ? sources : read(mergedSideIds(entry));
   }
 
-  #whyKept(scope: EntryScope, part: memory.EngramRecord, requester: Requester): KeptMemory | null {
-    const { id, author, archived } = part;
+  #whyKept(scope: EntryScope, constituent: memory.EngramRecord, requester: Requester): KeptMemory | null {
+    const { id, author, archived } = constituent;
     if (!mayDelete(requester, author, this.#scopes.settings(scope.name))) {
       return { id, reason: 'not-owned', message: `it has the same text and belongs to ${author}` };
     }
@@ -268,19 +268,19 @@ export class Erasures {
     const entry = scope.read(id);
     if (entry === null) return false;
     const own = contentKey(entry);
-    let isRepeated = own === gist;
+    let isDuplicate = own === gist;
     for (const each of entry.sources) {
       const source = scope.read(each);
       if (source !== null && contentKey(source) !== own) return false;
-      isRepeated ||= source !== null;
+      isDuplicate ||= source !== null;
     }
-    return isRepeated;
+    return isDuplicate;
   }
 
   #refusal(scope: EntryScope, requester: Requester, turn: Turn): { readonly ok: false; readonly message: string } | null {
     if (!this.#mayWrite(scope)) return { ok: false, message: `this replica may not write to ${scope.name}` };
     const envelope = { id: turn.ctx.nextId(), type: memory.EraseIntent.type, data: {} } as Envelope;
-    return this.#rights.refusal({ ...turn, speaker: requester, envelope }, scope.name);
+    return this.#policy.refusal({ ...turn, speaker: requester, envelope }, scope.name);
   }
 
   #mayWrite({ name, scope }: EntryScope): boolean {

@@ -118,7 +118,7 @@ export class Federations implements MemoryPart {
       on(memory.FederateIntent, (data, incoming) => this.#createFederation(data, incoming)),
       on(memory.JoinIntent, (data, incoming) => this.#join(data, incoming)),
       on(memory.ApplyIntent, (data, incoming) => this.#admit(data, incoming)),
-      on(memory.JoinedEvent, (data, incoming) => this.#joined(data, incoming)),
+      on(memory.JoinedEvent, (data, incoming) => this.#onJoinReply(data, incoming)),
       on(memory.GovernIntent, (data, incoming) => this.#govern(data, incoming)),
       on(memory.LeaveIntent, (data, incoming) => this.#leave(data, incoming)),
       on(memory.MeetIntent, (data, incoming) => this.#recordLocation(data, incoming)),
@@ -210,7 +210,7 @@ export class Federations implements MemoryPart {
 
   /** Updates the federations from the control entries that changed, and schedules applying them to the scopes' settings. */
   changed({ engrams }: { readonly engrams: readonly memory.EngramRecord[] }, turn: Turn | null): void {
-    const led = new Set<string>();
+    const ledHere = new Set<string>();
     for (const each of engrams) {
       const { scope, id: entryId, subject, relation, text } = each;
       if (!scope.startsWith('control/') || subject === null) continue;
@@ -235,11 +235,11 @@ export class Federations implements MemoryPart {
       else if (relation === MEMBER && content !== null)
         federation.standings.set(subject, { id: entryId, standing: content as MembershipStatus });
       turn?.out.timer(`${this.name}/${id}`, turn.now);
-      if (this.#leads(id)) led.add(id);
+      if (this.#isFounderHost(id)) ledHere.add(id);
     }
     // On the founder's host, apply the settings in the same commit instead of waiting for the timer. The caller may close the
     // memory at once, and a later sync decides from the stored settings which scopes to offer.
-    if (turn !== null) for (const id of led) this.timer(`${this.name}/${id}`, turn);
+    if (turn !== null) for (const id of ledHere) this.timer(`${this.name}/${id}`, turn);
   }
 
   /** Writes queued control entries, or applies a federation's control scope to the settings of its two scopes. */
@@ -292,7 +292,7 @@ export class Federations implements MemoryPart {
         `${id} would be restricted to region ${region}, but this host is in ${this.#config.region ?? 'no region'}`,
       );
     }
-    this.#write(id, id, RULES, { trust, region, placing, ...(sealed === undefined ? {} : { sealed }) }, now, out);
+    this.#writeControlEntry(id, id, RULES, { trust, region, placing, ...(sealed === undefined ? {} : { sealed }) }, now, out);
     const founder = {
       agent: requester.name,
       host: this.#host,
@@ -302,7 +302,7 @@ export class Federations implements MemoryPart {
       trust: 1000,
       region: this.#config.region,
     } as const;
-    this.#write(id, requester.name, MEMBER, { member: founder }, now, out);
+    this.#writeControlEntry(id, requester.name, MEMBER, { member: founder }, now, out);
     if (sealed !== undefined) this.#distributeKey(id, 1, [founder], incoming);
     const others = members.filter(({ agent }) => agent !== requester.name);
     this.#queueWrites(
@@ -336,14 +336,14 @@ export class Federations implements MemoryPart {
   }
 
   #sendApplications(hosts: readonly string[], federation: string, member: memory.FederationMember, { out }: Turn): void {
-    const asked = hosts.slice(0, DISCOVERED_MAX);
-    this.#openApplications.set(`${federation} ${member.agent}`, asked.length);
-    for (const audience of asked) {
+    const candidateHosts = hosts.slice(0, DISCOVERED_MAX);
+    this.#openApplications.set(`${federation} ${member.agent}`, candidateHosts.length);
+    for (const audience of candidateHosts) {
       out.send({ contract: memory.ApplyIntent, data: { federation, member }, audience, subject: federation });
     }
     const reason = `no host that leads ${federation} was found`.slice(0, 200);
     const none = { federation, agent: member.agent, accepted: false, reason, region: null };
-    if (asked.length === 0) this.#notify(none, out);
+    if (candidateHosts.length === 0) this.#notify(none, out);
   }
 
   #notify(joined: memory.Joined, out: Turn['out']): void {
@@ -361,7 +361,7 @@ export class Federations implements MemoryPart {
       const { standing } = federation!.standings.get(member.agent)!;
       const { role, trust } = 'invited' in standing ? standing.invited : (standing as { member: memory.FederationMember }).member;
       const admitted = { ...member, role, trust };
-      this.#write(id, member.agent, MEMBER, { member: admitted }, now, out);
+      this.#writeControlEntry(id, member.agent, MEMBER, { member: admitted }, now, out);
       this.#grantKeys(id, admitted, incoming);
     }
     const data = {
@@ -405,9 +405,9 @@ export class Federations implements MemoryPart {
     for (const write of all.slice(0, WRITES_PER_TURN)) {
       if ('number' in write) {
         const boxed = this.#boxes.box(id, write.number, write.box);
-        if (boxed !== null) this.#write(id, `${write.number} ${write.key}`, GROUP_KEY, boxed, now, out);
+        if (boxed !== null) this.#writeControlEntry(id, `${write.number} ${write.key}`, GROUP_KEY, boxed, now, out);
       } else if (this.#federations.get(id)?.standings.has(write.invited.agent) !== true) {
-        this.#write(id, write.invited.agent, MEMBER, write, now, out);
+        this.#writeControlEntry(id, write.invited.agent, MEMBER, write, now, out);
       }
     }
     this.#storePending(id, all.slice(WRITES_PER_TURN), { now, out });
@@ -423,7 +423,7 @@ export class Federations implements MemoryPart {
 
   /** Returns why a join request is refused, or null if it is acceptable. */
   #refusal(id: string, { agent, host, region }: memory.FederationMember, { envelope, out }: MessageTurn): string | null {
-    if (!this.#leads(id)) return `${id} is not led by this host`;
+    if (!this.#isFounderHost(id)) return `${id} is not led by this host`;
     if (host !== envelope.source) return `${envelope.source} cannot request membership for ${host}`;
     const { standings, rules } = this.#federations.get(id)!;
     const standing = standings.get(agent)?.standing;
@@ -432,7 +432,7 @@ export class Federations implements MemoryPart {
   }
 
   /** Handles the reply to a join request. On acceptance, starts replicating the control scope from the founder's host. */
-  #joined(joined: memory.Joined, incoming: MessageTurn): null {
+  #onJoinReply(joined: memory.Joined, incoming: MessageTurn): null {
     const { envelope, now, out } = incoming;
     const { federation: id, agent, accepted, region } = joined;
     const left = (this.#openApplications.get(`${id} ${agent}`) ?? 0) - 1;
@@ -455,16 +455,16 @@ export class Federations implements MemoryPart {
     const { speaker: requester, now, out } = incoming;
     const leads = this.members(id).some(({ agent, role }) => agent === requester.name && role === 'leader');
     if (!leads && !requester.operator) return errorAnswer('denied', `${requester.name} does not lead ${id}`);
-    if (!this.#leads(id)) return errorAnswer('unavailable', `${id} can only be changed on its founder's host`);
+    if (!this.#isFounderHost(id)) return errorAnswer('unavailable', `${id} can only be changed on its founder's host`);
     const denied = this.#syncs.rights.refusal(incoming, `collective/${id}`);
     if (denied !== null) return denied;
     if ('trust' in change && !('invite' in change)) {
-      this.#write(id, id, RULES, { ...this.#federations.get(id)!.rules, trust: change.trust }, now, out);
+      this.#writeControlEntry(id, id, RULES, { ...this.#federations.get(id)!.rules, trust: change.trust }, now, out);
     } else if ('invite' in change) {
       const { invite: agent, role, trust } = change;
       const known = this.members(id).find((each) => each.agent === agent);
       const standing = known === undefined ? { invited: { agent, role, trust } } : { member: { ...known, role, trust } };
-      this.#write(id, agent, MEMBER, standing, now, out);
+      this.#writeControlEntry(id, agent, MEMBER, standing, now, out);
       // A member that becomes a relay loses access to new writes, and a relay that gets another role receives the keys.
       if (known !== undefined && (known.role === 'relay') !== (role === 'relay')) {
         if (role === 'relay')
@@ -479,7 +479,7 @@ export class Federations implements MemoryPart {
       const { admit: member } = change;
       const { region } = this.#federations.get(id)!.rules;
       if (region !== null && region !== member.region) return errorAnswer('region', refuseRegion(id, region, member.host, out));
-      this.#write(id, `${member.agent} ${member.host}`, MEMBER, { member }, now, out);
+      this.#writeControlEntry(id, `${member.agent} ${member.host}`, MEMBER, { member }, now, out);
       this.#grantKeys(id, member, incoming);
     } else if ('rekey' in change) {
       if (this.#federations.get(id)!.rules.sealed === undefined)
@@ -496,7 +496,7 @@ export class Federations implements MemoryPart {
     if (member === undefined) return errorAnswer('not-found', `${target} is not a member of ${id}`);
     if (target !== requester.name && member.host !== envelope.source)
       return errorAnswer('denied', `${requester.name} may not act for ${target}`);
-    if (this.#leads(id)) return this.#revoke(id, target, incoming);
+    if (this.#isFounderHost(id)) return this.#revoke(id, target, incoming);
     const leader = this.members(id).find(({ key }) => id.endsWith(`~${key.slice(0, 16)}`));
     if (leader === undefined) return errorAnswer('unavailable', `${id} has no leader`);
     out.send({ contract: memory.LeaveIntent, data: { federation: id, agent: target }, audience: leader.host, subject: id });
@@ -513,7 +513,7 @@ export class Federations implements MemoryPart {
     const logs = this.#scopes.get(`collective/${id}`)?.scope.logs.filter(({ name }) => hex(name.author) === member.key) ?? [];
     const cuts = Object.fromEntries(logs.map((log) => [log.name.epoch, log.signed]));
     const subject = this.#federations.get(id)!.standings.has(`${agent} ${host}`) ? `${agent} ${host}` : agent;
-    this.#write(id, subject, MEMBER, { former: { agent, key: member.key, cuts } }, now, out);
+    this.#writeControlEntry(id, subject, MEMBER, { former: { agent, key: member.key, cuts } }, now, out);
     this.#rekey(
       id,
       this.members(id).filter((each) => each !== member),
@@ -526,22 +526,22 @@ export class Federations implements MemoryPart {
   /** Issues a new group key to these members, and drops the queued keys for all other hosts. */
   #rekey(id: string, members: readonly memory.FederationMember[], turn: Turn): void {
     if (this.#federations.get(id)!.rules.sealed === undefined) return;
-    const stay = new Set(members.map(({ key }) => key));
+    const remainingKeys = new Set(members.map(({ key }) => key));
     const pending = this.#pendingWrites.get(id) ?? [];
     this.#storePending(
       id,
-      pending.filter((write) => 'invited' in write || stay.has(write.key)),
+      pending.filter((write) => 'invited' in write || remainingKeys.has(write.key)),
       turn,
     );
     this.#distributeKey(id, this.#scopes.groupKeysFor(`collective/${id}`).latest + 1, members, turn);
   }
 
-  #leads(id: string): boolean {
+  #isFounderHost(id: string): boolean {
     return this.#federations.has(id) && id.endsWith(`~${this.#key.slice(0, 16)}`);
   }
 
   /** Creates or updates an entry of the control scope, with `content` as its JSON text. */
-  #write(id: string, subject: string, relation: string, content: object, now: Millis, out: Turn['out']): void {
+  #writeControlEntry(id: string, subject: string, relation: string, content: object, now: Millis, out: Turn['out']): void {
     const scope = this.#scopes.getForWrite(`control/${id}`, out);
     const text = canonicalJson(content);
     const federation = this.#federations.get(id);

@@ -63,7 +63,7 @@ export class Fold {
     for (const log of this.#rules.logs) Object.assign(log, { folded: log.base, records: [], early: new Map() });
     const compactedRecords = new LargeMap<LocalDot, true>();
     for (const log of this.#rules.logs) for (const record of this.#restoreCompacted(log)) compactedRecords.set(record, true);
-    for (const log of this.#rules.logs) for (const sequence of log.kept) this.#supersede(log, sequence);
+    for (const log of this.#rules.logs) for (const sequence of log.kept) this.#applyCompactedSupersessions(log, sequence);
     for (const record of compactedRecords.keys()) this.#commitRecord(record, this.record(record)!);
   }
 
@@ -77,7 +77,7 @@ export class Fold {
     const next = new Fold(this.#rules, []);
     const compactedRecords = new LargeMap<LocalDot, true>();
     for (const log of logs) for (const record of next.#restoreCompacted(log)) yield compactedRecords.set(record, true);
-    for (const log of logs) for (const sequence of log.kept) yield next.#supersede(log, sequence);
+    for (const log of logs) for (const sequence of log.kept) yield next.#applyCompactedSupersessions(log, sequence);
     for (const record of compactedRecords.keys()) yield next.#commitRecord(record, next.record(record)!);
     yield* next.#catchUp();
     const changed = new LargeMap<LocalDot, true>();
@@ -99,7 +99,7 @@ export class Fold {
     for (let more = true; more;) {
       more = false;
       for (const log of this.#rules.logs) {
-        for (const own = this.#stateFor(log.index); own.folded < Math.min(log.folded, log.foldable); yield) {
+        for (const state = this.#stateFor(log.index); state.folded < Math.min(log.folded, log.foldable); yield) {
           this.applyNext(log);
           more = true;
         }
@@ -137,7 +137,7 @@ export class Fold {
    * Applies the supersessions of one compacted operation. This is needed because its targets can be rows of a log that was
    * compacted earlier, whose masks do not reflect this operation yet.
    */
-  #supersede(log: Log, sequence: number): void {
+  #applyCompactedSupersessions(log: Log, sequence: number): void {
     const recordDot = this.targetRecord(makeDot(log.index, sequence)); // also reads the operation into `#operation`
     const record = this.record(recordDot) === null ? null : this.#mutableRecord(recordDot);
     const { kind, recordLog, recordSeq, creationMask, supersedes } = this.#operation;
@@ -153,8 +153,8 @@ export class Fold {
     // If this operation has no live items itself, list it in `record.bare`. Compaction may have dropped the later operations that
     // lead to it, and `recordOperations` must still find the rows that it supersedes.
     const dot = makeDot(log.index, sequence);
-    const isBare = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
-    if (record !== null && isBare && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
+    const hasNoLiveItems = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
+    if (record !== null && hasNoLiveItems && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
   }
 
   /** Updates the bookkeeping after a log was compacted. The live items do not change. */
@@ -162,7 +162,7 @@ export class Fold {
     for (const [i, sequence] of log.kept.entries()) {
       if (log.keptMasks[i] !== 0) continue;
       log.read(sequence, this.#operation);
-      if (this.#operation.supersedes.length > 0) this.#supersede(log, sequence);
+      if (this.#operation.supersedes.length > 0) this.#applyCompactedSupersessions(log, sequence);
     }
   }
 

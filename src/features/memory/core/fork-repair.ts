@@ -99,7 +99,7 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
   const writer = new ByteWriter();
   const operation = new OperationReader();
   const stripped: number[] = [];
-  let [chain, before, named] = [first, log.stamp(-1), 1];
+  let [chain, before, nextLogNumber] = [first, log.stamp(-1), 1];
   for (let sequence = at; sequence < log.signed; sequence++) {
     log.read(sequence, operation);
     const { creates, recordLog, recordSeq, creationMask: mask, supersedes, sources, changes } = operation;
@@ -116,7 +116,8 @@ function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair
     };
     const [start, stamp] = [writer.at, log.stamp(sequence)];
     // A header spells out a log's full name the first time that it refers to that log, and uses only the number afterwards.
-    const firstMention = (number: number): LogName | null => (number < named ? null : others[(named += 1) - 2]!.name);
+    const firstMention = (number: number): LogName | null =>
+      number < nextLogNumber ? null : others[(nextLogNumber += 1) - 2]!.name;
     writeHeader(writer, parts, stamp, before, operation.payloadLength, firstMention);
     chain = extendChain(chain, writer.bytes, start, writer.at, log.payloadHash(sequence), primitives);
     writer.raw(log.payload(sequence));

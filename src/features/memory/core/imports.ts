@@ -32,12 +32,12 @@ export class Imports implements MemoryPart {
     const { key, at = null, author = null, scope = 'agent', type = 'semantic', archived, succeeded, failed, ...content } = entry;
     const answer = this.#entries.learn(incoming, scope, { ...content, type, imported: [key, at, author] });
     if (!answer.ok) return answer;
-    const into = this.#scopes.getForWrite(answer.scope!, incoming.out);
+    const targetScope = this.#scopes.getForWrite(answer.scope!, incoming.out);
     const counts = Object.entries({ succeeded, failed }).flatMap(([field, count = 0]): Change[] =>
       count === 0 ? [] : [{ field, count }],
     );
-    if (counts.length > 0) into.change(answer.id!, counts, incoming.now);
-    if (archived === true) into.archive(answer.id!, true, incoming.now);
+    if (counts.length > 0) targetScope.change(answer.id!, counts, incoming.now);
+    if (archived === true) targetScope.archive(answer.id!, true, incoming.now);
     return answer;
   }
 

@@ -55,10 +55,10 @@ export class LazyScope {
    * Signs and stores the operations that were appended to the tail since the last call, and returns the entries that they
    * changed. The caller must store `summary` in the same transaction. `ownKey` is this host's public key.
    */
-  flush(own: string, put: PutLog): EntryChanges & { readonly scope: EntryScope } {
+  flush(ownKey: string, put: PutLog): EntryChanges & { readonly scope: EntryScope } {
     const { scope, before } = this.#tail!;
     scope.sign();
-    this.summary = summaryWithLogs(this.summary, scope.scope.changed, own, before);
+    this.summary = summaryWithLogs(this.summary, scope.scope.changed, ownKey, before);
     const { operations } = this.summary;
     const refreshed = scope.refresh();
     scope.logs.save((key, value) => {

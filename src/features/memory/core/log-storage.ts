@@ -109,39 +109,39 @@ export class ScopeLogs {
   load(records: Iterable<{ readonly key: string; readonly value: Json }>, now: Millis): LoadedLogs {
     const damaged: string[] = [];
     const forks: (readonly [string, Uint8Array])[] = [];
-    const own = [...records].filter(({ key }) => key.startsWith(this.#prefix));
-    let operations = this.#loadCompactedPrefixes(own, damaged);
+    const scopeRecords = [...records].filter(({ key }) => key.startsWith(this.#prefix));
+    let operations = this.#loadCompactedPrefixes(scopeRecords, damaged);
     const logKeyPrefix = (key: string): string => key.slice(0, this.#prefix.length + 16);
     // Estimate each log's size from its base64 records, so that its buffer can be allocated once.
     const sizes = new Map<string, number>();
-    for (const { key, value } of own) {
+    for (const { key, value } of scopeRecords) {
       const bytes = typeof value === 'string' ? value.length * 0.75 : 0;
       sizes.set(logKeyPrefix(key), (sizes.get(logKeyPrefix(key)) ?? 0) + bytes);
     }
-    let first = '';
+    let firstKey = '';
     let parts: Uint8Array[] = [];
     // Joins the parts collected so far into one segment, and applies it. A key that ends in `.00` starts the next segment.
     const loadSegment = (): void => {
-      if (first === '') return;
+      if (firstKey === '') return;
       const from = new ByteReader(parts.length === 1 ? parts[0]! : concat(...parts));
       const segment = readSegment(from);
       const taken = segment === null || from.at !== from.end ? null : this.#scope.take(segment, now, true);
-      if (taken?.ok !== true) return void damaged.push(first);
+      if (taken?.ok !== true) return void damaged.push(firstKey);
       operations += taken.added;
       const log = this.#scope.log(segment!.name)!;
       const chunks = this.#chunksFor(log);
-      if (chunks.length === 0) log.preallocate(Math.ceil(sizes.get(logKeyPrefix(first))!) - segment!.bytes.length);
+      if (chunks.length === 0) log.preallocate(Math.ceil(sizes.get(logKeyPrefix(firstKey))!) - segment!.bytes.length);
       chunks.push(segmentToChunk(segment!, estimateLevel(segment!), parts.length));
     };
     this.#scope.fold.load(() => {
-      for (const { key, value } of own) {
+      for (const { key, value } of scopeRecords) {
         if (key.includes('/cut.')) continue;
         const bytes = (typeof value === 'string' ? fromBase64(value) : null) ?? new Uint8Array(0);
         if (key.endsWith('/fork')) forks.push([key, bytes]);
         else if (!key.endsWith('.00')) parts.push(bytes);
         else {
           loadSegment();
-          [first, parts] = [key, [bytes]];
+          [firstKey, parts] = [key, [bytes]];
         }
       }
       loadSegment();
@@ -198,13 +198,13 @@ export class ScopeLogs {
     let from = chunks.at(-1)?.to ?? log.base;
     if (log.signed === from) return;
     // Find the trailing chunks to merge. The first `keptCount` chunks stay as they are, and a merge can cascade up the levels.
-    let [kept, level] = [chunks.length, 0];
-    for (let each = 0; each < LEVELS; each++) {
-      const start = chunks.findLastIndex((chunk) => chunk.level > each) + 1;
-      if (kept - start + 1 < MERGE_FACTOR) break;
-      [kept, level] = [start, each + 1];
+    let [keptCount, level] = [chunks.length, 0];
+    for (let candidateLevel = 0; candidateLevel < LEVELS; candidateLevel++) {
+      const start = chunks.findLastIndex((chunk) => chunk.level > candidateLevel) + 1;
+      if (keptCount - start + 1 < MERGE_FACTOR) break;
+      [keptCount, level] = [start, candidateLevel + 1];
     }
-    for (const chunk of chunks.splice(kept)) {
+    for (const chunk of chunks.splice(keptCount)) {
       for (let part = 0; part < chunk.parts; part++) put(this.#chunkPartKey(log, chunk, part), null);
       from = Math.min(from, chunk.from);
     }
@@ -249,11 +249,15 @@ export class ScopeLogs {
  * Splits the output of `write` across records and returns their number. `previousParts` is how many records the data occupied
  * before. Those that are no longer needed are deleted.
  */
-function putParts(write: (to: ByteWriter) => void, before: number, put: (part: number, value: string | null) => void): number {
+function putParts(
+  write: (to: ByteWriter) => void,
+  previousParts: number,
+  put: (part: number, value: string | null) => void,
+): number {
   return withWriter((to) => {
     write(to);
     const parts = Math.ceil(to.at / PART_BYTES_MAX);
-    for (let part = 0; part < Math.max(parts, before); part++) {
+    for (let part = 0; part < Math.max(parts, previousParts); part++) {
       const bytes = to.bytes.subarray(part * PART_BYTES_MAX, Math.min(to.at, (part + 1) * PART_BYTES_MAX));
       put(part, part < parts ? base64(bytes) : null);
     }

@@ -234,11 +234,11 @@ export class Log implements FoldedLog {
     // A header's timestamp is relative to the previous operation, which compaction may have dropped. For a compacted operation
     // the decoded timestamp is therefore meaningless, and callers must use `stamp`. The count -1 only lets the header pass
     // validation.
-    const first = sequence === 0 || row < this.kept.length;
+    const hasNoPredecessor = sequence === 0 || row < this.kept.length;
     const isValid = into.readHeader(
       from,
-      first ? 0 : this.ms[row - 1]!,
-      first ? (sequence === 0 ? 0 : -1) : this.counts[row - 1]!,
+      hasNoPredecessor ? 0 : this.ms[row - 1]!,
+      hasNoPredecessor ? (sequence === 0 ? 0 : -1) : this.counts[row - 1]!,
       Infinity,
     );
     assert(isValid, `operation ${sequence} of a log is stored but unreadable`);
@@ -282,7 +282,7 @@ export class Log implements FoldedLog {
   /** Signs all operations written so far. */
   sign(keys: KeyPair): void {
     if (this.signed === this.length) return;
-    this.#addSignature(this.#crypto.sign(keys.secretKey, this.#statement(this.length, this.chain)));
+    this.#addSignature(this.#crypto.sign(keys.secretKey, this.#headStatement(this.length, this.chain)));
   }
 
   /**
@@ -299,7 +299,7 @@ export class Log implements FoldedLog {
     this.bytes.set(segment.bytes.subarray(at), start);
     const from = new ByteReader(this.bytes, start, start + segment.bytes.length - at);
     let chain: Uint8Array = this.chain.slice();
-    let { ms, count: ticks } = this.stamp(this.length - 1);
+    let { ms, count: stampCount } = this.stamp(this.length - 1);
     const names: LogName[] = [];
     const operation = this.#operation;
     let nextStripped = segment.stripped.findIndex((each) => each >= this.length);
@@ -307,7 +307,7 @@ export class Log implements FoldedLog {
     const erases: number[] = [];
     for (let i = 0; i < count; i++) {
       const sequence = this.length + i;
-      if (!operation.readHeader(from, ms, ticks, this.logs.length + names.length)) return { refused: 'bytes' };
+      if (!operation.readHeader(from, ms, stampCount, this.logs.length + names.length)) return { refused: 'bytes' };
       for (const name of operation.names) names.push(name);
       if (KINDS[operation.kind] === 'erase') erases.push(sequence);
       // An encrypted scope rejects plaintext payloads from any author, and an unencrypted scope rejects encrypted ones.
@@ -324,12 +324,14 @@ export class Log implements FoldedLog {
         hash = this.#crypto.hash(this.bytes.subarray(operation.payload, from.at), hashBuffer);
       }
       chain = extendChain(chain, this.bytes, operation.start, operation.payload, hash, this.#crypto, chain);
-      ({ ms, count: ticks } = operation);
-      this.#storeRow(sequence, from.at, ms, ticks, chain);
+      ({ ms, count: stampCount } = operation);
+      this.#storeRow(sequence, from.at, ms, stampCount, chain);
     }
     if (from.at !== from.end || this.logs.length + names.length > REFERENCES_MAX) return { refused: 'bytes' };
     const length = this.length + count;
-    if (!this.#crypto.verify(this.name.author, this.#statement(length, chain, { ms, count: ticks }), segment.signature)) {
+    if (
+      !this.#crypto.verify(this.name.author, this.#headStatement(length, chain, { ms, count: stampCount }), segment.signature)
+    ) {
       return { refused: 'signature' };
     }
     this.length = length;
@@ -426,7 +428,7 @@ export class Log implements FoldedLog {
 
   /** Starts an empty log at a compaction point. Returns false if the author's signature on it is invalid. */
   startAtCompaction(mark: SignedHead, stamp: { readonly ms: number; readonly count: number }): boolean {
-    const statement = this.#statement(mark.length, mark.chain, stamp);
+    const statement = this.#headStatement(mark.length, mark.chain, stamp);
     if (!this.#crypto.verify(this.name.author, statement, mark.signature)) return false;
     this.marks.push(mark);
     Object.assign(this, {
@@ -514,28 +516,28 @@ export class Log implements FoldedLog {
   /** Replaces the payloads of several operations in one pass. */
   #replace(payloads: ReadonlyMap<number, Uint8Array>): void {
     this.#changed.add(this);
-    const places = [...payloads].map(([sequence, payload]) => {
+    const edits = [...payloads].map(([sequence, payload]) => {
       this.rewritten.add(sequence);
       this.read(sequence, this.#operation);
       const row = this.row(sequence);
       return { row, from: this.#operation.payload, to: this.starts[row + 1]!, payload };
     });
-    places.sort((a, b) => a.row - b.row);
+    edits.sort((a, b) => a.row - b.row);
     const { end } = this;
-    const delta = places.reduce((sum, { from, to, payload }) => sum + payload.length - (to - from), 0);
+    const delta = edits.reduce((sum, { from, to, payload }) => sum + payload.length - (to - from), 0);
     addUsage(this.usage, 0, delta);
     this.#reserve(0, Math.max(0, delta));
-    const start = places[0]!.from;
-    if (tail.length < end - start) tail = new Uint8Array(end - start);
-    tail.set(this.bytes.subarray(start, end));
+    const start = edits[0]!.from;
+    if (moveBuffer.length < end - start) moveBuffer = new Uint8Array(end - start);
+    moveBuffer.set(this.bytes.subarray(start, end));
     let at = start;
     const keep = (from: number, to: number): void => {
-      this.bytes.set(tail.subarray(from - start, to - start), at);
+      this.bytes.set(moveBuffer.subarray(from - start, to - start), at);
       at += to - from;
     };
     const last = this.row(this.length);
-    for (const [i, { row, to, payload }] of places.entries()) {
-      const next = places[i + 1];
+    for (const [i, { row, to, payload }] of edits.entries()) {
+      const next = edits[i + 1];
       this.bytes.set(payload, at);
       at += payload.length;
       const shift = at - to;
@@ -543,7 +545,7 @@ export class Log implements FoldedLog {
       for (let each = row + 1; each <= (next?.row ?? last); each++) this.starts[each]! += shift;
     }
     if (delta < 0) this.bytes.fill(0, end + delta, end);
-    tail.fill(0, 0, end - start); // the scratch buffer may contain erased text
+    moveBuffer.fill(0, 0, end - start); // the scratch buffer may contain erased text
   }
 
   /** Returns the offset in a segment after its first `count` operations. */
@@ -559,7 +561,7 @@ export class Log implements FoldedLog {
     this.marks.push({ length: this.length, chain: this.chain.slice(), signature });
   }
 
-  #statement(length: number, chain: Uint8Array, stamp = this.stamp(length - 1)): Uint8Array {
+  #headStatement(length: number, chain: Uint8Array, stamp = this.stamp(length - 1)): Uint8Array {
     return headStatement(this.first, length, chain, stamp.ms, stamp.count);
   }
 
@@ -615,7 +617,7 @@ function copyInto<T extends { set(from: T): void }>(to: T, from: T): T {
 const storedReader = new ByteReader(new Uint8Array(0)); // reused to read stored operations, which are already validated
 const hashBuffer = new Uint8Array(32);
 const NO_BYTES = new Uint8Array(0); // shared by the many logs that are referred to but empty
-let tail = new Uint8Array(0); // scratch space for the bytes that move when a payload changes length
+let moveBuffer = new Uint8Array(0); // scratch space for the bytes that move when a payload changes length
 let scratch = new Uint8Array(1024);
 /** Cached views of `scratch`, by length. Creating one costs about a tenth of a hash. */
 let views: Uint8Array[] = [];
@@ -657,15 +659,15 @@ export function segmentOffsets(
   const operation = new OperationReader();
   const offsets = [0];
   const stripped = new Set(segment.stripped);
-  let { ms, count: ticks } = before;
+  let { ms, count: stampCount } = before;
   for (let i = 0; i < count; i++) {
     // References to other logs cannot be checked here. They are checked when the segment is appended.
-    if (!operation.readHeader(from, ms, ticks, Infinity)) return null;
+    if (!operation.readHeader(from, ms, stampCount, Infinity)) return null;
     if (stripped.has(segment.from + i)) from.skip(32);
     else if (!operation.skipPayload(from)) return null;
     if (from.failed) return null;
     offsets.push(from.at);
-    ({ ms, count: ticks } = operation);
+    ({ ms, count: stampCount } = operation);
   }
   return offsets;
 }

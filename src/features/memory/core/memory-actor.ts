@@ -9,7 +9,7 @@
  * which is worked off in batches.
  *
  * The tables include the operations (`log`), the entries (`entry`), the position of the backlog (`unshown`), scope settings
- * (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and `entry` are read on demand (see
+ * (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and `engram` are read on demand (see
  * `scope-registry.ts`). Pending recalls and in-memory indexes are not durable. The search index is outside the actor and reads
  * the `entry` table.
  *
@@ -30,7 +30,7 @@ import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
 import { type Group, buildProposal } from './consensus/group.ts';
 import { Consolidation } from './consolidation.ts';
 import { ConflictResolver } from './conflict-resolution.ts';
-import { EntryRequests, isVerdict } from './entry-requests.ts';
+import { EntryRequests, isVerification } from './entry-requests.ts';
 import { unerasedIds } from './tombstones.ts';
 import { Federations, type FederationView } from './federations.ts';
 import { KeyBoxes } from './group-keys.ts';
@@ -125,7 +125,7 @@ export type MemoryReply =
   | readonly Transfer[]
   | readonly FederationView[];
 
-const PAGE = 100;
+const PAGE_SIZE = 100;
 // The timer that derives backlog entries in separate turns, because applying received operations can fill a whole turn.
 const BACKLOG_TIMER = 'more';
 
@@ -173,20 +173,26 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     relay,
     group = null,
   }: MemoryOptions) {
-    const full = { ...DEFAULTS, ...config };
-    const problem = configProblem(full);
+    const fullConfig = { ...DEFAULTS, ...config };
+    const problem = configProblem(fullConfig);
     assert(problem === null, `invalid memory configuration: ${problem}`);
-    const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
-    const voting = group === null ? full : { voters: group.members.map(({ key }) => key), quorum: group.quorum };
+    const ceiling = (author: string): number => fullConfig.ceilings[author] ?? 1000;
+    const voting = group === null ? fullConfig : { voters: group.members.map(({ key }) => key), quorum: group.quorum };
     const groupStatement =
       group === null ? undefined : (entry: memory.EngramRecord): Uint8Array => fromHex(buildProposal(group, entry).statement)!;
     const certified = createQuorumCheck(voting, keys.publicKey, relay !== undefined);
-    const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified, groupStatement };
+    const rules = {
+      conflicts: fullConfig.conflicts,
+      functional: new Set(fullConfig.functional),
+      ceiling,
+      certified,
+      groupStatement,
+    };
     this.#stored = stored;
     this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE];
     this.#host = host;
     this.#keys = keys;
-    this.#operators = new Set([host, ...full.operators]);
+    this.#operators = new Set([host, ...fullConfig.operators]);
     const policy = new PolicyCheck(gate ?? null);
     const boxes = new KeyBoxes(primitives, keys);
     this.#scopes = new ScopeRegistry(
@@ -196,9 +202,9 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
         secret,
         boxes,
         epochSeed,
-        residents: full.operators.filter((each) => each.startsWith('agent:')),
+        residents: fullConfig.operators.filter((each) => each.startsWith('agent:')),
         voters: voting.voters,
-        quota: full.quota,
+        quota: fullConfig.quota,
         rules,
         folds,
         isLazy: (name, settings) =>
@@ -208,17 +214,17 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       },
       stored ?? inMemoryRecordSource([]),
     );
-    this.#conflicts = new ConflictResolver(this.#scopes, full, host, keys.publicKey, policy);
-    const primaries = full.arbiter === 'register' ? new PrimaryElection(host, full.syncEvery) : null;
+    this.#conflicts = new ConflictResolver(this.#scopes, fullConfig, host, keys.publicKey, policy);
+    const primaries = fullConfig.arbiter === 'register' ? new PrimaryElection(host, fullConfig.syncEvery) : null;
     const salt = hex(primitives.hash(concat(utf8('skein memory salt fingerprint 1'), secret)).subarray(0, 8));
-    this.#syncs = new PeerSync(this.#scopes, host, full.syncEvery, policy, primaries, salt);
-    const entries = (this.#entries = new EntryRequests(this.#scopes, full, host, policy, (scope, now) =>
+    this.#syncs = new PeerSync(this.#scopes, host, fullConfig.syncEvery, policy, primaries, salt);
+    const entries = (this.#entries = new EntryRequests(this.#scopes, fullConfig, host, policy, (scope, now) =>
       this.#syncs.currentPrimary(scope, now),
     ));
-    const federations = (this.#federations = new Federations(this.#scopes, this.#syncs, full, host, keys.publicKey, boxes));
+    const federations = (this.#federations = new Federations(this.#scopes, this.#syncs, fullConfig, host, keys.publicKey, boxes));
     this.#shares = new Shares(this.#scopes, entries, federations);
-    const trust = new TrustEvidence(full, federations, this.#scopes);
-    this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
+    const trust = new TrustEvidence(fullConfig, federations, this.#scopes);
+    this.#replicas = new Replicas(this.#scopes, fullConfig, this.#syncs, host);
     this.#recalls = new Recalls(this.#scopes, entries, trust, this.#replicas, group !== null);
     this.#agreements = group === null ? null : new Agreements(this.#scopes, group, host, primitives, keys);
     entries.isReplaced = (id) => this.#agreements?.isReplaced(id) === true;
@@ -237,7 +243,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       this.#shares,
       new DirectMessages(entries, federations),
       new ScopeLoader(this.#scopes, (scope, turn) => this.#replicas.onScopeChanged(scope, turn)),
-      this.#agreements ?? new Certificates(this.#scopes, full, primitives, keys),
+      this.#agreements ?? new Certificates(this.#scopes, fullConfig, primitives, keys),
       ...(primaries === null ? [] : [primaries]),
       ...(this.#relay === null ? [] : [this.#relay]),
     ];
@@ -256,8 +262,13 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     const watched = this.#scopes.load(all, stored, cold);
     this.#deferred.drain(out);
     const table = memory.ENGRAM_TABLE;
-    const read = watched.map((each) => ({ table, key: each.id, version: RECORD_VERSION, value: each as unknown as Json }));
-    for (const record of [...read, ...all.filter((each) => each.table !== table)]) {
+    const watchedRecords = watched.map((each) => ({
+      table,
+      key: each.id,
+      version: RECORD_VERSION,
+      value: each as unknown as Json,
+    }));
+    for (const record of [...watchedRecords, ...all.filter((each) => each.table !== table)]) {
       const scope = requiredScope(record);
       if (scope === null || this.#scopes.isLoaded(scope)) for (const part of this.#parts) part.load?.(record, now, out);
       else this.#deferredRecords.set(scope, [...(this.#deferredRecords.get(scope) ?? []), record]);
@@ -296,20 +307,20 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
     if (question.ask === 'unerased')
       return [this.#scopes.get(question.scope)].flatMap((one) => (one === null ? [] : unerasedIds(one)));
-    if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE);
-    if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
+    if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE_SIZE);
+    if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE_SIZE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
     if (question.ask === 'standing') return this.#agreements?.proposalStatus(question.id) ?? null;
     if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
     if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
     if (question.ask === 'busy')
       return this.#scopes.hasPendingWork || this.#entries.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
-    if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);
+    if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE_SIZE);
     const { after = '' } = question;
-    if (question.ask === 'peers') return this.#syncs.peers(after, PAGE);
-    if (question.ask === 'scopes') return page(this.#scopes.names(), after, (each) => each);
-    if (question.ask === 'offers') return page(this.#shares.offers(), after, offerKey);
-    return page(this.#conflicts.conflicts(), after, ({ id }) => id);
+    if (question.ask === 'peers') return this.#syncs.peers(after, PAGE_SIZE);
+    if (question.ask === 'scopes') return pageAfter(this.#scopes.names(), after, (each) => each);
+    if (question.ask === 'offers') return pageAfter(this.#shares.offers(), after, offerKey);
+    return pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id);
   }
 
   #checkpoint(name: string, expected: Uint8Array | undefined): MemoryReply {
@@ -386,16 +397,16 @@ function requiredScope({ table, key }: StoredRecord): string | null {
 function withVerifiedClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
   const entries = new Map(watched.map((each) => [each.id, each]));
   for (const { relation, object } of watched) {
-    if (!isVerdict(relation) || object === null || entries.has(object)) continue;
+    if (!isVerification(relation) || object === null || entries.has(object)) continue;
     const claim = stored.get(memory.ENGRAM_TABLE, object) as unknown as memory.EngramRecord | null;
     if (claim !== null) entries.set(object, claim);
   }
   return [...entries.values()];
 }
 
-function page<T>(all: Iterable<T>, after: string, getKey: (each: T) => string): readonly T[] {
+function pageAfter<T>(all: Iterable<T>, after: string, getKey: (each: T) => string): readonly T[] {
   const left = [...all].filter((each) => getKey(each) > after);
-  return left.toSorted((a, b) => (getKey(a) < getKey(b) ? -1 : 1)).slice(0, PAGE);
+  return left.toSorted((a, b) => (getKey(a) < getKey(b) ? -1 : 1)).slice(0, PAGE_SIZE);
 }
 
 /** Shortens the source `host:<realm>/<host>/<actor>` to the host's address, because replicas and reply targets are hosts. */

@@ -85,7 +85,7 @@ export class OperationReader {
   sealed = false;
   /** The key number of the last encrypted payload that `skipPayload` passed. */
   key = 0;
-  #logs = 0;
+  #namedLogCount = 0;
 
   /**
    * Reads a header and leaves the reader at the payload. Returns false if it is malformed. `ms` and `count` are the previous
@@ -93,7 +93,7 @@ export class OperationReader {
    */
   readHeader(reader: ByteReader, ms: number, count: number, logs: number): boolean {
     this.start = reader.at;
-    this.#logs = logs;
+    this.#namedLogCount = logs;
     if (this.supersedes.length > 0) this.supersedes.length = 0;
     if (this.sources.length > 0) this.sources.length = 0;
     if (this.names.length > 0) this.names.length = 0;
@@ -170,12 +170,13 @@ export class OperationReader {
   #readLogReference(reader: ByteReader): number {
     const number = reader.varint();
     const log = Math.floor(number / 2);
-    if (number % 2 === 0) return log < this.#logs ? log : reader.fail();
+    if (number % 2 === 0) return log < this.#namedLogCount ? log : reader.fail();
     const author = reader.raw(AUTHOR_BYTES);
     const epoch = reader.varint();
-    if (epoch > EPOCH_MAX || reader.failed || (this.#logs !== Infinity && log !== this.#logs)) return reader.fail();
+    if (epoch > EPOCH_MAX || reader.failed || (this.#namedLogCount !== Infinity && log !== this.#namedLogCount))
+      return reader.fail();
     this.names.push({ author: author.slice(), epoch });
-    this.#logs += 1;
+    this.#namedLogCount += 1;
     return log;
   }
 
@@ -218,7 +219,7 @@ export function writeHeader(
   stamp: { readonly ms: number; readonly count: number },
   before: { readonly ms: number; readonly count: number },
   payloadLength: number,
-  named: (writeLogReference: number) => LogName | null,
+  nameOnFirstUse: (logNumber: number) => LogName | null,
 ): void {
   const { kind, record, supersedes, sources, fields, actions, sealed = false } = parts;
   const elapsed = stamp.ms - before.ms;
@@ -233,27 +234,27 @@ export function writeHeader(
   );
   if (elapsed > 0) writer.varint(elapsed);
   if (hasExplicitCount) writer.varint(stamp.count);
-  const log = (number: number): void => {
-    const name = named(number);
+  const writeLog = (number: number): void => {
+    const name = nameOnFirstUse(number);
     writer.varint(number * 2 + (name === null ? 0 : 1));
     if (name === null) return;
     writer.raw(name.author);
     writer.varint(name.epoch);
   };
   if (record !== null) {
-    log(record.log);
+    writeLog(record.log);
     writer.varint(record.seq);
     writer.varint(record.mask);
   }
   writer.varint(supersedes.length / 3);
   for (let i = 0; i < supersedes.length; i += 3) {
-    log(supersedes[i]!);
+    writeLog(supersedes[i]!);
     writer.varint(supersedes[i + 1]!);
     writer.varint(supersedes[i + 2]!);
   }
   if (sources.length > 0) writer.varint(sources.length / 2);
   for (let i = 0; i < sources.length; i += 2) {
-    log(sources[i]!);
+    writeLog(sources[i]!);
     writer.varint(sources[i + 1]!);
   }
   writer.varint(fields.length);

@@ -66,7 +66,7 @@ export class PeerSync implements MemoryPart {
   /** By peer, byte counts that have not been added to a `PeerState` yet. */
   readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
   /** By peer and scope, the number of operations that snapshots transferred, until it is added to a sync's result. */
-  readonly #compacted: Map<string, { sent: number; received: number }> = new Map();
+  readonly #snapshotCounts: Map<string, { sent: number; received: number }> = new Map();
   readonly #salt: string | null;
 
   /**
@@ -93,7 +93,9 @@ export class PeerSync implements MemoryPart {
     return [
       on(memorySync.SessionEvent, ({ bytes }, incoming) => this.#onSessionMessage(incoming.envelope.source, bytes, incoming)),
       on(memorySync.SyncIntent, ({ connection, ...data }, incoming) =>
-        connection === undefined ? this.#onSyncRequest(data, incoming) : this.#connection(data.peer, connection, incoming),
+        connection === undefined
+          ? this.#onSyncRequest(data, incoming)
+          : this.#onConnectionChanged(data.peer, connection, incoming),
       ),
       on(memory.ReplicateIntent, (data, incoming) => this.#replicate(data, incoming)),
     ];
@@ -163,9 +165,9 @@ export class PeerSync implements MemoryPart {
 
   /** Counts operations that a snapshot carried. They are added to the next result for this peer and scope. */
   countCompacted(peer: string, scope: string, direction: 'sent' | 'received', operations: number): void {
-    const compacted = this.#compacted.get(`${peer} ${scope}`) ?? { sent: 0, received: 0 };
+    const compacted = this.#snapshotCounts.get(`${peer} ${scope}`) ?? { sent: 0, received: 0 };
     compacted[direction] += operations;
-    this.#compacted.set(`${peer} ${scope}`, compacted);
+    this.#snapshotCounts.set(`${peer} ${scope}`, compacted);
   }
 
   #measureHealth({ now, out }: Turn): void {
@@ -180,7 +182,7 @@ export class PeerSync implements MemoryPart {
    * Handles a stream that opened or closed. Each stream gets a new session. Requested syncs that are unfinished at the close are
    * reported as failed.
    */
-  #connection(peer: string | undefined, state: 'opened' | 'closed', incoming: MessageTurn): memory.MemoryAnswer {
+  #onConnectionChanged(peer: string | undefined, state: 'opened' | 'closed', incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now } = incoming;
     if (!requester.operator) return errorAnswer('denied', `${requester.name} may not report a connection: only an operator may`);
     if (peer === undefined) return errorAnswer('invalid', 'a connection needs a peer');
@@ -191,7 +193,7 @@ export class PeerSync implements MemoryPart {
       requested.next = false;
       const detail = 'the connection was closed before the sync finished';
       const zeroCounts = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
-      this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...zeroCounts }, incoming);
+      this.#recordResult(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...zeroCounts }, incoming);
     }
     // Opening a session sends a greeting, which also carries this host's time.
     if (state === 'opened') this.#session(peer, incoming);
@@ -238,7 +240,7 @@ export class PeerSync implements MemoryPart {
     { scope, peer }: { readonly scope?: string; readonly peer?: string },
     incoming: MessageTurn,
   ): memory.MemoryAnswer {
-    let begun = 0;
+    let startedCount = 0;
     for (const name of scope === undefined ? this.#scopes.names() : [scope]) {
       for (const each of this.peersFor(name)) {
         if (peer !== undefined && peer !== each) continue;
@@ -247,10 +249,10 @@ export class PeerSync implements MemoryPart {
         requested.by.add(incoming.envelope.source);
         requested.next = !this.begin(each, name, incoming);
         this.#requested.set(key, requested);
-        begun += 1;
+        startedCount += 1;
       }
     }
-    if (begun > 0) return { ok: true };
+    if (startedCount > 0) return { ok: true };
     return errorAnswer(
       'not-found',
       `${peer === undefined ? 'no other host is' : `${peer} is not`} a replica of ${scope ?? 'any scope of this host'}: call replicate() first`,
@@ -275,7 +277,7 @@ export class PeerSync implements MemoryPart {
       turn.out.audit({ kind: 'decision', body: { memory: 'region-refused', scope, region, host: peer } });
     }
     for (const each of output.changed) this.#scopes.getForWrite(each, turn.out);
-    for (const each of output.results) this.#ended(peer, each, turn);
+    for (const each of output.results) this.#finishSync(peer, each, turn);
     this.#send(peer, output.send, turn.out);
     if (output.roundTrip !== null) turn.out.measure('skein_memory_round_trip_ms', output.roundTrip);
     if (output.broken !== null) this.#onProtocolError(peer, output.broken, turn.out);
@@ -345,18 +347,18 @@ export class PeerSync implements MemoryPart {
     return session;
   }
 
-  #ended(peer: string, result: SyncResult, turn: Turn): void {
-    this.#record(peer, result, turn);
+  #finishSync(peer: string, result: SyncResult, turn: Turn): void {
+    this.#recordResult(peer, result, turn);
     this.onSyncEnded(peer, result, turn);
   }
 
   /** Stores a sync's result, updates the metrics, and replies to the callers that requested it. */
-  #record(peer: string, result: SyncResult, turn: Turn): void {
+  #recordResult(peer: string, result: SyncResult, turn: Turn): void {
     const { scope, outcome, detail, began } = result;
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
-    const compacted = this.#compacted.get(key);
-    this.#compacted.delete(key);
+    const compacted = this.#snapshotCounts.get(key);
+    this.#snapshotCounts.delete(key);
     const [received, sent] = [result.received + (compacted?.received ?? 0), result.sent + (compacted?.sent ?? 0)];
     const known = this.#peers.get(key);
     const equal = outcome === 'clean' || outcome === 'merged';
@@ -399,8 +401,8 @@ export class PeerSync implements MemoryPart {
     }
     this.#requested.delete(key);
     const conflicts = [...(this.#scopes.get(scope)?.conflicts() ?? [])].length;
-    const both = equal && requested.received > 0 && requested.sent > 0;
-    const all = { received: requested.received, sent: requested.sent, outcome: both ? 'merged' : outcome } as const;
+    const wentBothWays = equal && requested.received > 0 && requested.sent > 0;
+    const all = { received: requested.received, sent: requested.sent, outcome: wentBothWays ? 'merged' : outcome } as const;
     const data = { peer, scope, detail, ...all, conflicts, took: now - began };
     for (const audience of requested.by) out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
   }

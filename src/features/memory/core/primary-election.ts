@@ -22,13 +22,13 @@ export class PrimaryElection implements MemoryPart {
   readonly name = 'primary';
   readonly handles: readonly MessageHandler[] = [];
   readonly #host: string;
-  readonly #term: Millis;
+  readonly #termLength: Millis;
   /** The known primaries, by scope and term. */
   readonly #writers: Map<string, string> = new Map();
 
   constructor(host: string, interval: Millis) {
     this.#host = host;
-    this.#term = TERM_INTERVALS * interval;
+    this.#termLength = TERM_INTERVALS * interval;
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
@@ -52,7 +52,7 @@ export class PrimaryElection implements MemoryPart {
     if (writer === null) this.#writeTermKey(scope, term, this.#host, now, out);
     else if (writer === this.#host && !this.#writers.has(`${scope} ${term + 1}`))
       this.#writeTermKey(scope, term + 1, this.#host, now, out);
-    const checkInterval = this.#term / CHECKS_PER_TERM;
+    const checkInterval = this.#termLength / CHECKS_PER_TERM;
     out.timer(key, (Math.floor(now / checkInterval) + 1) * checkInterval);
   }
 
@@ -70,7 +70,7 @@ export class PrimaryElection implements MemoryPart {
   }
 
   #termAt(now: Millis): number {
-    return Math.floor(now / this.#term);
+    return Math.floor(now / this.#termLength);
   }
 
   #writeTermKey(scope: string, term: number, value: string | null, now: Millis, out: Turn['out']): void {

@@ -41,22 +41,24 @@ export function buildContext(
   gaps: readonly string[] = [],
 ): memory.BuiltContext {
   const budget = tokens * BYTES_PER_TOKEN;
-  const kept = new Map<string, { readonly id: string; readonly line: string }[]>();
+  const linesBySection = new Map<string, { readonly id: string; readonly line: string }[]>();
   let bytes = budget;
   let left = 0;
   for (const item of distinctItems(attended, found)) {
     const { title } = SECTIONS.find(({ type }) => type === item.type)!;
-    const heading = kept.has(title) ? 0 : title.length + 1;
-    const whole = formatLine(item.text, item.notes);
-    const line = utf8Length(whole) + title.length + 1 > budget ? excerptLine(item, bytes - heading, budget) : whole;
+    const heading = linesBySection.has(title) ? 0 : title.length + 1;
+    const fullLine = formatLine(item.text, item.notes);
+    const line = utf8Length(fullLine) + title.length + 1 > budget ? excerptLine(item, bytes - heading, budget) : fullLine;
     if (line === null || utf8Length(line) + heading > bytes) {
       left += 1;
       continue;
     }
     bytes -= utf8Length(line) + heading;
-    kept.set(title, [...(kept.get(title) ?? []), { id: item.id, line }]);
+    linesBySection.set(title, [...(linesBySection.get(title) ?? []), { id: item.id, line }]);
   }
-  const sections = SECTIONS.flatMap(({ title }) => (kept.has(title) ? [{ title, lines: kept.get(title)! }] : []));
+  const sections = SECTIONS.flatMap(({ title }) =>
+    linesBySection.has(title) ? [{ title, lines: linesBySection.get(title)! }] : [],
+  );
   const text = sections.map(({ title, lines }) => `${title}\n${lines.map(({ line }) => line).join('')}`).join('');
   const engrams = sections.flatMap(({ lines }) => lines.map(({ id }) => id));
   const reasons = text === '' && left > 0 ? [`no matching memory fits into ${tokens} tokens`, ...gaps].slice(0, 16) : [...gaps];

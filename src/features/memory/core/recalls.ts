@@ -72,9 +72,9 @@ export class Recalls implements MemoryPart {
       const { after: _, ...request } = pending.request;
       // The awaited memory can be in a federation that this host did not know when the request arrived, so add any new scopes.
       const { speaker: requester } = pending.heard;
-      const joined =
+      const newScopes =
         request.scopes === undefined ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each)) : [];
-      const allowed = joined.filter((each) => this.#entries.rights.refusal({ ...pending.heard, ...turn }, each) === null);
+      const allowed = newScopes.filter((each) => this.#entries.rights.refusal({ ...pending.heard, ...turn }, each) === null);
       const next = { ...pending, request, scopes: [...pending.scopes, ...allowed] };
       this.#pending.set(key, next);
       this.#syncThenSearch(key, next, turn);
@@ -130,7 +130,7 @@ export class Recalls implements MemoryPart {
   }
 
   #isVisible(token: string): boolean {
-    return this.#scopes.findByEntryId(token)?.covers(token) === true;
+    return this.#scopes.findByEntryId(token)?.isWriteVisible(token) === true;
   }
 
   /** Starts the search. If the request has a consistency level, first syncs with enough replicas of each scope. */

@@ -55,8 +55,8 @@ export function frontier(scope: Scope): Uint8Array {
  * Encodes the cells [from, to) of the sketch of heads. Two replicas' first cells match only if their heads do, except with
  * probability 2^-96.
  */
-export function headCells(scope: Scope, writer: number, from = 0): Uint8Array {
-  return scope.heads.encode(Math.min(writer, scope.heads.cells), from);
+export function headCells(scope: Scope, to: number, from = 0): Uint8Array {
+  return scope.heads.encode(Math.min(to, scope.heads.cells), from);
 }
 
 export type HeadComparison =
@@ -70,8 +70,8 @@ export type HeadComparison =
 export function compareHeads(scope: Scope, cells: Uint8Array): HeadComparison {
   const decoded = scope.heads.decode(cells);
   if (!decoded.ok) {
-    const whole = cells.length / RIBLT_CELL_BYTES >= scope.heads.cells;
-    return { ok: false, reason: decoded.reason === 'more' && !whole ? 'more' : 'frontier' };
+    const hasAllCells = cells.length / RIBLT_CELL_BYTES >= scope.heads.cells;
+    return { ok: false, reason: decoded.reason === 'more' && !hasAllCells ? 'more' : 'frontier' };
   }
   const { mine, theirs } = decoded;
   const logs = new Set<Log>();
@@ -113,20 +113,20 @@ export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: numbe
   const segments: Segment[] = [];
   const missing: { readonly low: number; readonly high: number; readonly length: number; readonly frozen: boolean }[] = [];
   const listed = new Set<Log>();
-  let left = Math.min(bytesMax, DELTA_BYTES_MAX);
+  let bytesLeft = Math.min(bytesMax, DELTA_BYTES_MAX);
   let [more, needsSnapshot] = [false, false];
   const send = (log: Log, from: number): void => {
     needsSnapshot ||= from < log.base;
-    if (left <= 0) {
+    if (bytesLeft <= 0) {
       more = true;
       return;
     }
-    const own = log.segments(Math.max(from, log.base), left);
-    for (const each of own) {
+    const logSegments = log.segments(Math.max(from, log.base), bytesLeft);
+    for (const each of logSegments) {
       segments.push(each);
-      left -= each.bytes.length;
+      bytesLeft -= each.bytes.length;
     }
-    const last = own.at(-1);
+    const last = logSegments.at(-1);
     if (last !== undefined && last.from + last.count < log.signed) more = true;
   };
   for (const { low, high, length, frozen, head } of wants.entries) {
@@ -315,14 +315,14 @@ export function splitDelta(
  */
 export function* compareStates(scope: Scope, cells: Uint8Array): Generator<number, Uint8Array> {
   const decoded = scope.fold.sketch.decode(cells);
-  const differ = new Set<number>(decoded.ok ? decoded.mine.low : []);
+  const differingDigests = new Set<number>(decoded.ok ? decoded.mine.low : []);
   const logs = new Set<Log>();
   for (const log of scope.logs) {
     if (!decoded.ok || log.folded < log.foldable) logs.add(log);
-    if (differ.size === 0) continue;
+    if (differingDigests.size === 0) continue;
     for (let at = log.base; at < log.base + log.records.length; at++) {
       const record = scope.fold.record(makeDot(log.index, at));
-      if (record === null || !differ.has(record.low)) continue;
+      if (record === null || !differingDigests.has(record.low)) continue;
       for (let i = 0; i < record.live.length; i += 2) logs.add(scope.logs[Math.floor(record.live[i]! / DOTS_PER_LOG)]!);
     }
     yield log.records.length + 1;
@@ -339,7 +339,7 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
  * per exchange, because a forged log would just be rejected again.
  */
 export function requestWholeLogs(scope: Scope, { refused }: DeltaResult): Uint8Array | null {
-  const entries: Entry[] = [];
+  const entries: LogEntry[] = [];
   for (const { log: name, reason } of refused) {
     const log = reason === 'signature' || reason === 'bytes' ? scope.log(name) : null;
     if (log !== null) entries.push({ low: log.low, high: log.high, length: 0, frozen: log.frozenAt !== null });
@@ -367,7 +367,7 @@ function writeDelta(proofs: readonly Uint8Array[], segments: readonly Segment[])
   });
 }
 
-interface Entry {
+interface LogEntry {
   readonly low: number;
   readonly high: number;
   readonly length: number;
@@ -376,7 +376,7 @@ interface Entry {
 
 interface Wants {
   readonly all: boolean;
-  readonly entries: readonly (Entry & { readonly head: number | null })[];
+  readonly entries: readonly (LogEntry & { readonly head: number | null })[];
   readonly digests: readonly (readonly [number, number])[];
 }
 
@@ -401,7 +401,7 @@ function writeWants(wants: {
   });
 }
 
-function writeEntries(entries: readonly Entry[]): Uint8Array {
+function writeEntries(entries: readonly LogEntry[]): Uint8Array {
   return withWriter((writer) => {
     writer.byte(0);
     writer.varint(entries.length);
@@ -411,7 +411,7 @@ function writeEntries(entries: readonly Entry[]): Uint8Array {
   });
 }
 
-function writeEntry(writer: ByteWriter, { low, high, length, frozen }: Entry): void {
+function writeEntry(writer: ByteWriter, { low, high, length, frozen }: LogEntry): void {
   writeInt32(writer, low);
   writeInt32(writer, high);
   writer.varint(length * 2 + (frozen ? 1 : 0));
@@ -429,9 +429,9 @@ function readWants(bytes: Uint8Array): Wants | null {
     entries.push({ low, high, length: Math.floor(length / 2), frozen: length % 2 === 1, head });
   }
   const digests: (readonly [number, number])[] = [];
-  const others = from.varint();
-  if (others > from.end - from.at) return null;
-  for (let i = 0; i < others && !from.failed; i++) digests.push([readInt32(from), readInt32(from)]);
+  const digestCount = from.varint();
+  if (digestCount > from.end - from.at) return null;
+  for (let i = 0; i < digestCount && !from.failed; i++) digests.push([readInt32(from), readInt32(from)]);
   return from.failed || from.at !== from.end ? null : { all: flags === ALL, entries, digests };
 }
 

@@ -71,7 +71,7 @@ export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log
   for (const { log, sequence, mask } of operations) {
     log.read(sequence, operation);
     if (!writesWantedField(operation, mask, wanted)) continue;
-    const withheld = log.stripped.has(sequence);
+    const isPayloadMissing = log.stripped.has(sequence);
     const from = new ByteReader(log.bytes);
     if (!log.values(sequence, operation, from)) continue;
     for (let item = 0; item < operation.changes; item++) {
@@ -80,10 +80,10 @@ export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log
       const start = from.at;
       // Skip an item that is not live, or whose field is not wanted.
       if (((mask >>> item) & (wanted >>> field) & 1) === 0) {
-        if (action !== ACTIONS.delete && !withheld) skipValue(from);
+        if (action !== ACTIONS.delete && !isPayloadMissing) skipValue(from);
         continue;
       }
-      const value = action === ACTIONS.delete ? null : withheld ? undefined : readValue(from);
+      const value = action === ACTIONS.delete ? null : isPayloadMissing ? undefined : readValue(from);
       items.push({ log, sequence, item, field, action, value, bytes: from.bytes.subarray(start, from.at) });
     }
   }
@@ -108,10 +108,10 @@ export function buildRecordView(
     const { field, action } = each;
     if (field === FIELD_DELETED) deleted ||= action === ACTIONS.delete;
     else if (field === FIELD_ARCHIVED) archived = action === ACTIONS.set ? each.value === true : archived;
-    const known = terms.fields[field];
-    if (known === undefined) continue;
+    const fieldDefinition = terms.fields[field];
+    if (fieldDefinition === undefined) continue;
     written = true;
-    if (!isValidAction(known.kind, action)) continue;
+    if (!isValidAction(fieldDefinition.kind, action)) continue;
     const fieldItems = byField.get(field);
     if (fieldItems === undefined) byField.set(field, [each]);
     else fieldItems.push(each);

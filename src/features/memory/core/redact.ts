@@ -39,36 +39,36 @@ export function redact(
   entry: memory.SharedEngram,
   { drop = [], redact: words = [], personal = false }: memory.Transform,
 ): memory.SharedEngram {
-  const wanted = words.map((word) => ({ word, folded: normalizeForMatching(word).text.trim() }));
-  const replaces = words.length > 0 || personal;
-  const clean = (text: string, limit: number): string => {
-    const spans = replaces ? findSpans(text, wanted, personal) : [];
+  const targetWords = words.map((word) => ({ word, folded: normalizeForMatching(word).text.trim() }));
+  const replacesText = words.length > 0 || personal;
+  const redactText = (text: string, limit: number): string => {
+    const spans = replacesText ? findSpans(text, targetWords, personal) : [];
     const marked = replaceSpans(text, spans, MARKER);
     return marked.length <= limit ? marked : replaceSpans(text, spans, SHORT_MARKER);
   };
-  const orNull = (field: 'subject' | 'relation' | 'object', limit: number): string | null => {
+  const redactField = (field: 'subject' | 'relation' | 'object', limit: number): string | null => {
     const value = entry[field];
-    return value === null || drop.includes(field) ? null : clean(value, limit);
+    return value === null || drop.includes(field) ? null : redactText(value, limit);
   };
   // Scope and author names are checked only for the given words, not for personal data. A scope's name can contain part of a
   // public key, whose digits can look like a telephone number.
-  const hasRedactedWord = (text: string): boolean => findSpans(text, wanted, false).length > 0;
+  const hasRedactedWord = (text: string): boolean => findSpans(text, targetWords, false).length > 0;
   const { document, ...rest } = entry;
   const { scope, author, tags, links = [], events = [] } = entry;
   return {
     ...rest,
     // A binary document cannot be redacted, so it is dropped whenever any text is to be replaced.
-    ...(document !== undefined && !replaces && !drop.includes('document') ? { document } : {}),
+    ...(document !== undefined && !replacesText && !drop.includes('document') ? { document } : {}),
     scope: hasRedactedWord(scope) ? /^[a-z]+/.exec(scope)![0] : scope,
-    text: clean(entry.text, memory.TEXT_CHARS_MAX),
-    subject: orNull('subject', 200),
-    relation: orNull('relation', 128),
-    object: orNull('object', 200),
-    tags: drop.includes('tags') ? [] : tags.map((tag) => clean(tag, 128)),
-    links: drop.includes('links') ? [] : links.map(({ kind, to }) => ({ kind: clean(kind, 128), to })),
+    text: redactText(entry.text, memory.TEXT_CHARS_MAX),
+    subject: redactField('subject', 200),
+    relation: redactField('relation', 128),
+    object: redactField('object', 200),
+    tags: drop.includes('tags') ? [] : tags.map((tag) => redactText(tag, 128)),
+    links: drop.includes('links') ? [] : links.map(({ kind, to }) => ({ kind: redactText(kind, 128), to })),
     events: drop.includes('events')
       ? []
-      : events.map(({ id, at, text }) => ({ id: clean(id, 128), at, text: clean(text, 4096) })),
+      : events.map(({ id, at, text }) => ({ id: redactText(id, 128), at, text: redactText(text, 4096) })),
     author: drop.includes('author') || hasRedactedWord(author) ? 'nobody' : author,
   };
 }
@@ -76,11 +76,11 @@ export function redact(
 /**
  * Returns the sorted spans to redact. All are found before any is replaced, so that one replacement cannot hide another match.
  */
-function findSpans(text: string, wanted: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
+function findSpans(text: string, targetWords: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
   const { text: plain, starts, ends } = normalizeForMatching(text);
   const spans: Span[] = [];
   const add = (at: number, length: number): void => void spans.push([starts[at]!, ends[at + length - 1]!]);
-  for (const { word, folded } of wanted) {
+  for (const { word, folded } of targetWords) {
     if (folded === '') for (const at of positions(text, word)) spans.push([at, at + word.length]);
     else for (const at of positions(plain, folded)) add(at, folded.length);
   }

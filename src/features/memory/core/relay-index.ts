@@ -104,9 +104,9 @@ export class RelayIndex {
 
   /** Whether the store has the operation that created this memory. */
   has(id: string, { scopes }: RelayTurn): boolean {
-    const held = scopes.findByEntryId(id);
-    const log = held?.scope.logByTag(id.slice(0, 16)) ?? null;
-    return log !== null && this.#storedLog(held!.name, log.name).length > Number.parseInt(id.slice(17), 36);
+    const localScope = scopes.findByEntryId(id);
+    const log = localScope?.scope.logByTag(id.slice(0, 16)) ?? null;
+    return log !== null && this.#storedLog(localScope!.name, log.name).length > Number.parseInt(id.slice(17), 36);
   }
 
   /**
@@ -114,12 +114,14 @@ export class RelayIndex {
    * other replicas would see a missing payload without a reason, and wait for it.
    */
   outgoing(turn: RelayTurn): Outgoing {
-    const held = [...turn.scopes.names()].flatMap((name) => (this.isShared(name, turn) ? (turn.scopes.get(name) ?? []) : []));
-    const toSnapshot = held.find((each) => this.#needsSnapshot(each));
+    const sharedScopes = [...turn.scopes.names()].flatMap((name) =>
+      this.isShared(name, turn) ? (turn.scopes.get(name) ?? []) : [],
+    );
+    const toSnapshot = sharedScopes.find((each) => this.#needsSnapshot(each));
     if (toSnapshot !== undefined) return { rows: this.#snapshotRows(toSnapshot), isExclusive: true, hasMore: true };
     const rows: RowWrite[] = [];
     let bytes = 0;
-    for (const { name, scope } of held) {
+    for (const { name, scope } of sharedScopes) {
       for (const log of scope.logs) {
         for (const row of segmentRows(name, log, this.#storedLog(name, log.name).length, 0)) {
           if (bytes > BATCH_BYTES) return { rows, isExclusive: false, hasMore: true };
@@ -128,7 +130,7 @@ export class RelayIndex {
         }
       }
     }
-    for (const { name, scope } of held)
+    for (const { name, scope } of sharedScopes)
       for (const log of scope.logs) for (const row of this.#rewrittenRows(name, log)) rows.push(row);
     return { rows, isExclusive: false, hasMore: false };
   }
@@ -144,7 +146,7 @@ export class RelayIndex {
     const ready = [{ row, segment }];
     for (let next = ready.pop(); next !== undefined; next = ready.pop()) {
       const { from, count, stripped, signature } = next.segment;
-      const taken = admit(name, [segment.name], turn.at).scope.take(next.segment, turn.at.now, true);
+      const taken = prepareSharedScope(name, [segment.name], turn.at).scope.take(next.segment, turn.at.now, true);
       if (!taken.ok) throw new BadRow(`row ${next.row.key} of ${name} is damaged (${taken.reason})`);
       const to = from + count;
       const { key, version } = next.row;
@@ -162,11 +164,11 @@ export class RelayIndex {
    * Merges a snapshot with the local scope into a new copy of the scope (its next generation), which then replaces the local one.
    */
   *#takeSnapshot(name: string, bytes: Uint8Array, turn: { readonly at: RelayTurn }): Generator<number, void> {
-    const older = admit(name, [], turn.at);
+    const older = prepareSharedScope(name, [], turn.at);
     const compactedLogs = yield* readSnapshot([bytes], older.scope, true);
     if (compactedLogs === null) throw new BadRow(`the snapshot of ${name} is damaged`);
     const names = compactedLogs.map((compacted) => compacted.name);
-    admit(name, names, turn.at);
+    prepareSharedScope(name, names, turn.at);
     const { scopes } = turn.at;
     const next = scopes.createNextGeneration(name);
     const put = (table: string, key: string, value: Json | null): void => turn.at.out.put(table, key, value);
@@ -202,8 +204,8 @@ export class RelayIndex {
     const snapshot = { key: sha256Hex(name), bytes: rowBytes(SNAPSHOT, name, encodeSnapshot(scope)), expected: null };
     const rows = [snapshot, ...scope.logs.flatMap((log) => Array.from(segmentRows(name, log, log.base, null)))];
     const kept = new Set(rows.map(({ key }) => key));
-    const old = [...this.#storedScope(name).logs.values()].flatMap(({ rows: placed, waiting }) =>
-      Array.from(placed.keys()).concat([...waiting.values()].flat().map(({ row }) => row.key)),
+    const old = [...this.#storedScope(name).logs.values()].flatMap(({ rows: storedRows, waiting }) =>
+      Array.from(storedRows.keys()).concat([...waiting.values()].flat().map(({ row }) => row.key)),
     );
     return [...rows, ...old.filter((key) => !kept.has(key)).map((key) => ({ key, bytes: null, expected: null }))];
   }
@@ -244,11 +246,11 @@ export class RelayIndex {
 }
 
 /** Configures the scope to sync through a shared store, adds the authors of these logs to it, and returns it. */
-function admit(name: string, logs: readonly LogName[], { scopes, now, out }: RelayTurn): EntryScope {
+function prepareSharedScope(name: string, logs: readonly LogName[], { scopes, now, out }: RelayTurn): EntryScope {
   const settings = scopes.settings(name);
   const { authors = [] } = settings;
-  const own = hex(scopes.keys.publicKey);
-  const added = logs.map(({ author }) => hex(author)).filter((key) => key !== own && !authors.includes(key));
+  const ownKey = hex(scopes.keys.publicKey);
+  const added = logs.map(({ author }) => hex(author)).filter((key) => key !== ownKey && !authors.includes(key));
   if (settings.isRelayed !== true || (added.length > 0 && authors.length < AUTHORS_MAX)) {
     const all = [...authors, ...[...new Set(added)].slice(0, Math.max(0, AUTHORS_MAX - authors.length))];
     scopes.configure(baseScopeName(name), { ...settings, isRelayed: true, authors: all }, now, out);

@@ -107,9 +107,9 @@ export class Replicas implements MemoryPart {
   /** Pairs of host and scope for which compaction no longer waits. */
   readonly #evicted: Set<string> = new Set();
   readonly #host: string;
-  #count = 0;
+  #barrierCount = 0;
   /** Whether the timer that announces heads has been started. */
-  #watching = false;
+  #isAnnouncing = false;
 
   constructor(scopes: ScopeRegistry, config: MemoryConfig, syncs: PeerSync, host: string) {
     this.#host = host;
@@ -135,7 +135,7 @@ export class Replicas implements MemoryPart {
       on(memory.SnapshotIntent, (data, incoming) => this.#transfers.onPartRequest(data, incoming)),
       on(memory.SnapshotEvent, (data, incoming) => this.#transfers.onPart(data, incoming)),
       on(memory.HeadsState, (data, incoming) => this.#compareHeads(data, incoming)),
-      on(memory.AwaitIntent, (data, incoming) => this.#await(data, incoming)),
+      on(memory.AwaitIntent, (data, incoming) => this.#onAwaitRequest(data, incoming)),
     ];
   }
 
@@ -182,20 +182,20 @@ export class Replicas implements MemoryPart {
   onScopeChanged(scope: string, turn: Turn): void {
     const { now, out } = turn;
     this.#transfers.onScopeChanged(scope, turn);
-    this.#repair(scope, turn);
-    if (!this.#watching && this.#syncs.peersFor(scope).length > 0) {
-      this.#watching = true;
+    this.#repairForks(scope, turn);
+    if (!this.#isAnnouncing && this.#syncs.peersFor(scope).length > 0) {
+      this.#isAnnouncing = true;
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
     }
     this.#scheduleCompaction(scope, now, out);
   }
 
-  #repair(name: string, { now, out }: Turn): void {
-    const held = this.#scopes.get(name);
-    if (held === null || held.scope.forks.size === 0) return;
-    const operations = repairForks(held.scope, this.#scopes.keys, now);
+  #repairForks(name: string, { now, out }: Turn): void {
+    const entryScope = this.#scopes.get(name);
+    if (entryScope === null || entryScope.scope.forks.size === 0) return;
+    const operations = repairForks(entryScope.scope, this.#scopes.keys, now);
     if (operations > 0) out.audit({ kind: 'decision', body: { memory: 'fork-repaired', scope: name, operations } });
-    if (held.scope.changed.size > 0) this.#scopes.getForWrite(name, out);
+    if (entryScope.scope.changed.size > 0) this.#scopes.getForWrite(name, out);
   }
 
   #scheduleCompaction(scope: string, now: Millis, out: Effects): void {
@@ -224,14 +224,14 @@ export class Replicas implements MemoryPart {
     within: Millis,
     turn: Turn,
     done: Barrier['done'],
-    has: (peer: string) => boolean = () => false,
+    isUpToDate: (peer: string) => boolean = () => false,
   ): void {
     const peers = this.#syncs.peersFor(scope);
     const all = peers.length + 1;
     const needed = level === 'one' ? 2 : level === 'quorum' ? Math.floor(all / 2) + 1 : all;
-    const hosts = new Set(peers.filter(has));
+    const hosts = new Set(peers.filter(isUpToDate));
     if (needed <= hosts.size + 1) return done(true, hosts.size + 1, all, turn);
-    const key = `${this.name}/barrier/${(this.#count += 1)}`;
+    const key = `${this.name}/barrier/${(this.#barrierCount += 1)}`;
     this.#barriers.set(key, { scope, since: turn.now, needed, of: all, hosts, done });
     turn.out.timer(key, turn.now + within);
     for (const peer of peers) this.#syncs.begin(peer, scope, turn);
@@ -266,10 +266,10 @@ export class Replicas implements MemoryPart {
     const { out } = turn;
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined || outcome === 'refused') return;
-    for (const claim of this.#announcedByPeers.values()) {
-      if (claim.peer === peer && claim.scope === name && began >= claim.since) claim.barren += 1;
+    for (const announcement of this.#announcedByPeers.values()) {
+      if (announcement.peer === peer && announcement.scope === name && began >= announcement.since) announcement.barren += 1;
     }
-    this.#repair(name, turn);
+    this.#repairForks(name, turn);
     if (outcome === 'unequal') {
       if (behind) this.#transfers.request(peer, name, turn);
       else this.#announceHeads([peer], name, turn);
@@ -293,8 +293,8 @@ export class Replicas implements MemoryPart {
     const hosts = this.#peerLengthsFor(name);
     const before = hosts.get(peer);
     hosts.set(peer, lengths);
-    const known = before?.length === lengths.length && before.every((each, i) => each === lengths[i]);
-    if (known || !this.#isWorthCompacting(name)) return;
+    const isUnchanged = before?.length === lengths.length && before.every((each, i) => each === lengths[i]);
+    if (isUnchanged || !this.#isWorthCompacting(name)) return;
     withWriter((to) => {
       for (const [i, { first }] of this.#scopes.get(name)!.scope.logs.entries()) {
         if ((lengths[i] ?? 0) === 0) continue;
@@ -307,7 +307,7 @@ export class Replicas implements MemoryPart {
   }
 
   /** Replies once enough replicas have the write whose operation id is `token`. */
-  #await(
+  #onAwaitRequest(
     {
       token,
       level,
@@ -326,8 +326,8 @@ export class Replicas implements MemoryPart {
     };
     const dot = parseEntryId(scope.scope, token)!;
     const lengths = this.#peerLengthsFor(scope.name);
-    const has = (peer: string): boolean => (lengths.get(peer)?.[Math.floor(dot / DOTS_PER_LOG)] ?? 0) > dot % DOTS_PER_LOG;
-    this.barrier(scope.name, level, within, incoming, done, has);
+    const isUpToDate = (peer: string): boolean => (lengths.get(peer)?.[Math.floor(dot / DOTS_PER_LOG)] ?? 0) > dot % DOTS_PER_LOG;
+    this.barrier(scope.name, level, within, incoming, done, isUpToDate);
     return { ok: true };
   }
 
@@ -505,10 +505,10 @@ export class Replicas implements MemoryPart {
     for (const name of this.#scopes.loaded()) {
       const scope = this.#scopes.get(name)?.scope;
       if (scope === undefined) continue;
-      const over = new Set(
+      const overQuotaKeys = new Set(
         [...scope.declined.values()].filter(({ reason }) => reason === 'quota').map(({ log }) => hex(log.author)),
       );
-      for (const key of over) {
+      for (const key of overQuotaKeys) {
         found.push({
           kind: 'over-quota',
           scope: name,

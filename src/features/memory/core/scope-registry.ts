@@ -45,7 +45,7 @@ import { AgentKeys } from './agent-keys.ts';
 export const AHEAD_MS_MAX = 5_000; // tolerated clock skew; operations dated further ahead are held back, never rejected
 
 const UNIVERSAL = 'universal';
-const PARTS_MAX = 1024; // partitions per scope
+const PARTITIONS_MAX = 1024; // partitions per scope
 const ENTRIES_PER_TURN = 16; // entries derived per turn: about a millisecond if they are encrypted
 // Operations applied per turn while a scope's state is being rebuilt (refolded): also about a millisecond.
 const REFOLDED_MAX = 500;
@@ -113,7 +113,7 @@ export class ScopeRegistry {
   readonly #lazy: Map<string, LazyScope> = new Map();
   readonly #appended: Set<LazyScope> = new Set();
   /** Lazy scopes that may have a tail, least recently written first. */
-  readonly #tailed: Set<LazyScope> = new Set();
+  readonly #scopesWithTails: Set<LazyScope> = new Set();
   /** User scopes that have not been loaded since startup. Their summaries are read on first use. */
   readonly #dormant: Set<string> = new Set();
   /** Changes appended to a scope just before it was loaded, which the next `flush` reports. */
@@ -168,9 +168,9 @@ export class ScopeRegistry {
       else if (table === WATCHED_TABLE) this.#watched.load(key);
     }
     // Record version 1 had neither summaries nor the list of watched memories.
-    const isListed = [...this.#settings.keys()].every((name) => this.#summaries.has(name));
+    const hasAllSummaries = [...this.#settings.keys()].every((name) => this.#summaries.has(name));
     const { deferred } = this.#options;
-    const watched = isListed ? this.#watched.read(stored, deferred) : this.#watched.rebuild(stored, deferred);
+    const watched = hasAllSummaries ? this.#watched.read(stored, deferred) : this.#watched.rebuild(stored, deferred);
     for (const entry of watched) if (entry.relation === GROUP_KEY) this.receiveKey(entry);
     for (const { scope, authors, stamp } of this.#summaries.values()) {
       for (const key of authors) this.#addAgentKey(baseScopeName(scope), key);
@@ -277,7 +277,7 @@ export class ScopeRegistry {
     if (known !== undefined || baseName === name || !this.#settings.has(baseName)) return known ?? null;
     // Another host has started a new partition of a scope that both replicate.
     const parts = this.#partitions.get(baseName) ?? new Set();
-    if (parts.size >= PARTS_MAX) return null;
+    if (parts.size >= PARTITIONS_MAX) return null;
     this.#partitions.set(baseName, parts.add(name));
     return this.#getOrCreate(name);
   }
@@ -305,12 +305,12 @@ export class ScopeRegistry {
     if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes)
       return this.getForWrite(name, out);
     this.#appended.add(lazy);
-    return lazy.tail((logs) => this.#make(name, null, logs));
+    return lazy.tail((logs) => this.#createReplica(name, null, logs));
   }
 
   /** Creates an empty next generation of the scope, into which a snapshot is merged while the current one stays in use. */
   createNextGeneration(name: string): EntryScope {
-    return this.#make(name, (this.#generations.get(scopeStorageKey(this.#getOrCreate(name))) ?? 0) + 1);
+    return this.#createReplica(name, (this.#generations.get(scopeStorageKey(this.#getOrCreate(name))) ?? 0) + 1);
   }
 
   /** Replaces a scope with its next generation. Returns the old one, which the caller passes to `cleanUpReplaced`. */
@@ -367,12 +367,12 @@ export class ScopeRegistry {
     for (const lazy of this.#appended) {
       this.#appended.delete(lazy);
       all.push(this.#flushTail(lazy, out));
-      this.#tailed.delete(lazy);
-      this.#tailed.add(lazy);
+      this.#scopesWithTails.delete(lazy);
+      this.#scopesWithTails.add(lazy);
     }
-    for (const lazy of this.#tailed) {
-      if (this.#tailed.size <= TAILS_MAX) break;
-      this.#tailed.delete(lazy);
+    for (const lazy of this.#scopesWithTails) {
+      if (this.#scopesWithTails.size <= TAILS_MAX) break;
+      this.#scopesWithTails.delete(lazy);
       lazy.dropTail();
     }
     all.unshift(...this.#unreported.splice(0));
@@ -442,7 +442,7 @@ export class ScopeRegistry {
     if (lazy === undefined) return;
     const { deferred, onLoaded } = this.#options;
     if (this.#appended.delete(lazy)) this.#unreported.push(this.#flushTail(lazy, deferred));
-    const scope = this.#make(name, null);
+    const scope = this.#createReplica(name, null);
     const records = lazy.logs(scopeStorageKey(scope));
     const damaged = scope.load(records, lazy.mark, this.now);
     const isReplaced = lazy.mark === 'all' && damaged.length === 0;
@@ -583,7 +583,7 @@ export class ScopeRegistry {
 
   #getOrCreate(name: string): EntryScope {
     this.#load(name);
-    const known = this.#loadedScopes.get(name) ?? this.#make(name, null);
+    const known = this.#loadedScopes.get(name) ?? this.#createReplica(name, null);
     this.#loadedScopes.set(name, known);
     return known;
   }
@@ -592,7 +592,7 @@ export class ScopeRegistry {
    * Creates an empty replica of a scope. A null `generation` means the stored one. `earlierTailLogs` is set only for a tail, and
    * is the number of logs that earlier tails used, so that the new log gets a different name.
    */
-  #make(name: string, generation: number | null, tail?: number): EntryScope {
+  #createReplica(name: string, generation: number | null, earlierTailLogs?: number): EntryScope {
     const { crypto: primitives, keys, secret, rules, quota, folds, epochSeed } = this.#options;
     const { sealed } = this.settings(name);
     const terms = memoryScopeTerms(name, sealed);
@@ -605,9 +605,9 @@ export class ScopeRegistry {
       quota,
       salt: [salt.getInt32(0), salt.getInt32(4)],
       stepwise: true,
-      epochSeed: epochSeed === undefined ? undefined : (epochSeed - (tail ?? 0)) >>> 0,
+      epochSeed: epochSeed === undefined ? undefined : (epochSeed - (earlierTailLogs ?? 0)) >>> 0,
       folds,
-      ...(isInstanceScope(name) || tail !== undefined ? { cells: 1 } : {}),
+      ...(isInstanceScope(name) || earlierTailLogs !== undefined ? { cells: 1 } : {}),
       ...(sealed ? { keys: this.groupKeysFor(name) } : {}),
       limit: ({ author, epoch }) => validOperationCount(hex(author), epoch, this.settings(name)),
       admits: ({ author }) => {
@@ -618,12 +618,12 @@ export class ScopeRegistry {
     assert(opened.ok, `cannot open a memory scope: ${opened.ok ? '' : opened.message}`);
     const hexKeys = new WeakMap<Uint8Array, string>(); // caches the hex form of a key, which all operations of a log share
     // Returns the agent name if this signing key may write under that name, otherwise null.
-    const speaker: ScopeRules['speaker'] = (key, named) => {
+    const speaker: ScopeRules['speaker'] = (key, claimedAgent) => {
       const hexKey = hexKeys.get(key) ?? hex(key);
       hexKeys.set(key, hexKey);
-      if (hexKey === this.#ownKey || this.settings(name).isRelayed === true) return named;
-      const isImpersonation = baseScopeName(name) === UNIVERSAL && !this.#agentKeys.mayWriteAs(hexKey, named);
-      return !isImpersonation && mayWriteAs(hexKey, named, name, this.settings(name)) ? named : null;
+      if (hexKey === this.#ownKey || this.settings(name).isRelayed === true) return claimedAgent;
+      const isImpersonation = baseScopeName(name) === UNIVERSAL && !this.#agentKeys.mayWriteAs(hexKey, claimedAgent);
+      return !isImpersonation && mayWriteAs(hexKey, claimedAgent, name, this.settings(name)) ? claimedAgent : null;
     };
     const stored = this.#generations.get(hex(opened.scope.hash.subarray(0, 8))) ?? 0;
     return new EntryScope(opened.scope, keys, { ...rules, speaker }, generation ?? stored);

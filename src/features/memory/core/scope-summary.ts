@@ -41,7 +41,7 @@ export function emptySummary(scope: string): ScopeSummary {
 export function summaryWithLogs(
   summary: ScopeSummary,
   logs: Iterable<Log>,
-  own: string,
+  ownKey: string,
   before: Pick<ScopeSummary, 'operations' | 'bytes'> = { operations: 0, bytes: 0 },
 ): ScopeSummary {
   const next = { ...summary };
@@ -53,7 +53,7 @@ export function summaryWithLogs(
       if (next.authors.length < AUTHORS_MAX) next.authors = [...next.authors, author];
       else next.isEager = true;
     }
-    if (author !== own) continue;
+    if (author !== ownKey) continue;
     next.operations = before.operations + log.usage.operations;
     next.bytes = before.bytes + log.usage.bytes;
   }

@@ -191,7 +191,7 @@ export class Scope {
    */
   take(segment: Segment, now: number, stored = false): TakeResult {
     const known = this.log(segment.name);
-    const most = stored ? Infinity : this.#step;
+    const maxOperations = stored ? Infinity : this.#step;
     const refused = (reason: LogRefusal | 'not-admitted'): TakeResult => ({ ok: false, reason, log: segment.name });
     if (known === null) {
       const { admits = () => true } = this.options;
@@ -203,18 +203,18 @@ export class Scope {
     if (segment.from < log.base) return this.#takeAfterCompaction(segment, log, now, stored) ?? refused('bytes');
     const overlap = Math.min(segment.count, log.length - segment.from);
     if (overlap > 0) {
-      const forkAt = this.#compare(log, segment, overlap);
+      const forkAt = this.#findDivergence(log, segment, overlap);
       if (forkAt === 'bytes') return refused('bytes');
       if (forkAt !== null) return this.#handleFork(log, segment, forkAt, now) ?? refused('signature');
       if (overlap === segment.count) {
-        this.#applyWaiting(now, most);
+        this.#applyWaiting(now, maxOperations);
         return { ok: true, added: 0, forked: false };
       }
     }
     if (!stored && this.isOverQuota(log, QUOTA_HEADROOM)) return this.#decline(segment.name, 'quota');
     const appended = log.append(segment, overlap);
     if ('refused' in appended) {
-      this.#applyWaiting(now, most); // the overlap may have supplied missing payloads
+      this.#applyWaiting(now, maxOperations); // the overlap may have supplied missing payloads
       return refused(appended.refused);
     }
     this.declined.delete(log.tag);
@@ -232,15 +232,15 @@ export class Scope {
     this.erasures += appended.erases.length;
     this.updateHead(log);
     this.#waiting.set(log, 'early');
-    this.#applyWaiting(now, most);
+    this.#applyWaiting(now, maxOperations);
     return { ok: true, added: segment.count - overlap, forked: false };
   }
 
-  /** Whether the log's author has used its quota, multiplied by `times`. */
-  isOverQuota({ usage }: Log, times = 1): boolean {
+  /** Whether the log's author has used its quota, multiplied by `factor`. */
+  isOverQuota({ usage }: Log, factor = 1): boolean {
     const { quota = NO_QUOTA } = this.options;
     const bytes = usage.bytes + usage.invented * LOG_BYTES;
-    return usage.operations >= quota.operations * times || bytes >= quota.bytes * times;
+    return usage.operations >= quota.operations * factor || bytes >= quota.bytes * factor;
   }
 
   #decline(log: LogName, reason: 'quota' | 'not-admitted'): TakeResult {
@@ -377,22 +377,22 @@ export class Scope {
   #markEraseTargets(log: Log, sequence: number): void {
     const operation = this.#operation;
     log.read(sequence, operation);
-    const unlock = (target: Log, at: number): void => {
+    const markTarget = (target: Log, at: number): void => {
       // A revoked author can erase only its own operations.
-      const counts = sequence < log.limit || equalBytes(log.name.author, target.name.author);
-      if (counts && this.mayErase(log.name.author, target.name.author)) target.erasing.add(at);
+      const isAuthorized = sequence < log.limit || equalBytes(log.name.author, target.name.author);
+      if (isAuthorized && this.mayErase(log.name.author, target.name.author)) target.erasing.add(at);
     };
-    if (operation.creationMask !== 0) unlock(this.logs[log.logs[operation.recordLog]!]!, operation.recordSeq);
+    if (operation.creationMask !== 0) markTarget(this.logs[log.logs[operation.recordLog]!]!, operation.recordSeq);
     for (let i = 0; i < operation.supersedes.length; i += 3) {
-      unlock(this.logs[log.logs[operation.supersedes[i]!]!]!, operation.supersedes[i + 1]!);
+      markTarget(this.logs[log.logs[operation.supersedes[i]!]!]!, operation.supersedes[i + 1]!);
     }
   }
 
   /**
-   * Applies up to `most` waiting operations. It repeats while there is progress, because an erase in one log may unblock another.
+   * Applies up to `maxOperations` waiting operations. It repeats while there is progress, because an erase in one log may unblock another.
    */
-  #applyWaiting(now: number, most = Infinity): void {
-    let left = most;
+  #applyWaiting(now: number, maxOperations = Infinity): void {
+    let left = maxOperations;
     for (let progressed = true; progressed && left > 0;) {
       progressed = false;
       for (const log of this.#waiting.keys()) {
@@ -407,16 +407,16 @@ export class Scope {
     this.#hasUnapplied = left <= 0 && this.early().length > 0;
   }
 
-  /** Applies up to `most` operations of a log. Returns why it stopped, or null if none remain. */
-  #advance(log: Log, now: number, most: number): HeldOperations['reason'] | null {
+  /** Applies up to `maxOperations` operations of a log. Returns why it stopped, or null if none remain. */
+  #advance(log: Log, now: number, maxOperations: number): HeldOperations['reason'] | null {
     const { clock } = this.options;
     const end = log.foldable;
     // A log's timestamps increase, so if the last one is due, all are.
-    const due = log.folded < end && clock.receive(log.stamp(end - 1), now) === 0;
-    for (const until = log.folded + most; log.folded < end;) {
+    const areAllDue = log.folded < end && clock.receive(log.stamp(end - 1), now) === 0;
+    for (const until = log.folded + maxOperations; log.folded < end;) {
       const sequence = log.folded;
       if (sequence >= until) return 'early';
-      if (!due && clock.receive(log.stamp(sequence), now) > 0) return 'early';
+      if (!areAllDue && clock.receive(log.stamp(sequence), now) > 0) return 'early';
       if (log.stripped.has(sequence) && !log.erasing.has(sequence)) return 'withheld';
       this.fold.applyNext(log);
     }
@@ -427,7 +427,7 @@ export class Scope {
    * Returns the first sequence number at which the segment and the log differ, null if they agree, or `bytes` if the segment is
    * malformed. Also restores missing payloads from the segment.
    */
-  #compare(log: Log, segment: Segment, overlap: number): number | 'bytes' | null {
+  #findDivergence(log: Log, segment: Segment, overlap: number): number | 'bytes' | null {
     const own = log.bytes.subarray(log.startOffset(segment.from), log.startOffset(segment.from + overlap));
     if (segment.stripped.length === 0 && equalBytes(own, segment.bytes.subarray(0, own.length))) {
       if (![...log.stripped].some((each) => each >= segment.from && each < segment.from + overlap)) return null;

@@ -80,7 +80,7 @@ export class Shares implements MemoryPart {
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === SENT_COPIES_TABLE) this.#track(value as unknown as SentCopy, now, out);
+    if (table === SENT_COPIES_TABLE) this.#rememberSentCopy(value as unknown as SentCopy, now, out);
     if (table !== SHARE_TABLE) return;
     this.#offers.set(key, value as unknown as Offer);
     out.timer(`${this.name}/${key}`, now + OFFER_TTL_MS);
@@ -88,7 +88,7 @@ export class Shares implements MemoryPart {
 
   timer(key: string, turn: Turn): void {
     const what = key.slice(this.name.length + 1);
-    if (!what.startsWith(NOTICE_TIMER)) return this.#drop(what, turn.out);
+    if (!what.startsWith(NOTICE_TIMER)) return this.#deleteOffer(what, turn.out);
     const [id = '', share] = what.slice(NOTICE_TIMER.length).split(' ');
     for (const each of this.#sentCopies.get(id) ?? []) if (each.share === share) this.#sendNotice(each, turn);
   }
@@ -108,7 +108,7 @@ export class Shares implements MemoryPart {
 
   #withdraw(sent: SentCopy, turn: Turn): SentCopy {
     const { id, audience, share, from, with: to } = sent;
-    const data = notice(share, from, to, [id]);
+    const data = buildNotice(share, from, to, [id]);
     turn.out.send({ contract: memory.SharedEvent, data, audience, subject: share, revokes: `${share} ${id}` });
     return this.#store({ ...sent, isFinal: true }, turn);
   }
@@ -118,7 +118,7 @@ export class Shares implements MemoryPart {
     const keyAt = (time: Millis): string => `${ERASED} ${share} ${id} ${time}`;
     turn.out.send({
       contract: memory.SharedEvent,
-      data: notice(ERASED, from, to, [id]),
+      data: buildNotice(ERASED, from, to, [id]),
       audience,
       subject: share,
       idempotencyKey: keyAt(turn.now),
@@ -128,18 +128,18 @@ export class Shares implements MemoryPart {
   }
 
   #store(sent: SentCopy, { now, out }: Turn): SentCopy {
-    this.#track(sent, now, out);
+    this.#rememberSentCopy(sent, now, out);
     out.put(SENT_COPIES_TABLE, `${sent.id} ${sent.share}`, sent);
     return sent;
   }
 
-  #track(sent: SentCopy, now: Millis, out: Effects): void {
+  #rememberSentCopy(sent: SentCopy, now: Millis, out: Effects): void {
     const { id, share, noticeAt } = sent;
     this.#sentCopies.set(id, [...(this.#sentCopies.get(id) ?? []).filter((each) => each.share !== share), sent]);
     if (noticeAt !== undefined) out.timer(`${this.name}/${NOTICE_TIMER}${id} ${share}`, Math.max(now, noticeAt + NOTICE_EVERY));
   }
 
-  #forget({ id, share }: SentCopy, out: Effects): void {
+  #deleteSentCopy({ id, share }: SentCopy, out: Effects): void {
     const left = (this.#sentCopies.get(id) ?? []).filter((each) => each.share !== share);
     if (left.length === 0) this.#sentCopies.delete(id);
     else this.#sentCopies.set(id, left);
@@ -222,12 +222,17 @@ export class Shares implements MemoryPart {
     // Ask for deleted data to be scrubbed from the database files, because the write-ahead log may still contain an expired
     // offer.
     out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers');
-    out.send({ contract: memory.SharedEvent, data: notice(CONFIRMED, to, from, ids), audience: envelope.source, subject: from });
+    out.send({
+      contract: memory.SharedEvent,
+      data: buildNotice(CONFIRMED, to, from, ids),
+      audience: envelope.source,
+      subject: from,
+    });
   }
 
   #onConfirmed(by: string, ids: readonly string[], out: Effects): void {
     for (const sent of ids.flatMap((id) => this.#sentCopies.get(id) ?? [])) {
-      if (sent.with === by && sent.noticeAt !== undefined) this.#forget(sent, out);
+      if (sent.with === by && sent.noticeAt !== undefined) this.#deleteSentCopy(sent, out);
     }
   }
 
@@ -235,7 +240,7 @@ export class Shares implements MemoryPart {
     const offer = this.#offers.get(key);
     if (offer === undefined) return;
     const entries = offer.engrams.filter(({ id }) => !gone.includes(id));
-    if (entries.length === 0) this.#drop(key, out);
+    if (entries.length === 0) this.#deleteOffer(key, out);
     else {
       this.#offers.set(key, { ...offer, engrams: entries });
       out.put(SHARE_TABLE, key, { ...offer, engrams: entries });
@@ -264,17 +269,17 @@ export class Shares implements MemoryPart {
       });
       if (!last.ok) return last;
     }
-    this.#drop(key, incoming.out);
+    this.#deleteOffer(key, incoming.out);
     return last;
   }
 
-  #drop(key: string, out: Effects): void {
+  #deleteOffer(key: string, out: Effects): void {
     this.#offers.delete(key);
     out.put(SHARE_TABLE, key, null);
     out.timer(`${this.name}/${key}`, null);
   }
 }
 
-function notice(share: string, from: string, to: string, gone: readonly string[]): Offer {
+function buildNotice(share: string, from: string, to: string, gone: readonly string[]): Offer {
   return { share, from, with: to, permission: 'read', engrams: [], gone: [...gone] };
 }

@@ -102,7 +102,7 @@ export class SnapshotTransfers {
   /** By scope. A scope has only one download at a time. */
   readonly #downloads: Map<string, Download> = new Map();
   /** By peer and scope, when the last snapshot was rejected or added nothing. `refusal` is null if it only added nothing. */
-  readonly #unhelpful: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
+  readonly #unusedSnapshots: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
   #ticking = false;
 
   /** `timer` is the prefix of this object's timer keys. */
@@ -139,7 +139,7 @@ export class SnapshotTransfers {
   }
 
   refusals(): readonly Refusal[] {
-    return [...this.#unhelpful.values()].flatMap(({ refusal }) => refusal ?? []);
+    return [...this.#unusedSnapshots.values()].flatMap(({ refusal }) => refusal ?? []);
   }
 
   /** Whether a snapshot of the scope is being fetched or merged. */
@@ -156,14 +156,15 @@ export class SnapshotTransfers {
   /** Starts or resumes a download, because the peer has compacted operations that this replica lacks. */
   request(peer: string, name: string, turn: Turn): void {
     const { now } = turn;
-    if (this.isDownloading(name) || now - (this.#unhelpful.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS) return;
+    if (this.isDownloading(name) || now - (this.#unusedSnapshots.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS)
+      return;
     if (this.#downloads.get(name)?.peer !== peer) this.#discard(name, turn);
     this.#resume(name, this.#downloads.get(name) ?? this.#begin(peer, name, 1), turn);
   }
 
   /** Called when this host and the peer have the same operations, so that neither needs a snapshot. */
   onInSync(peer: string, name: string, turn: Turn): void {
-    this.#unhelpful.delete(`${peer} ${name}`);
+    this.#unusedSnapshots.delete(`${peer} ${name}`);
     if (this.#uploads.delete(`${peer} ${name}`)) this.#listener.released(name, turn);
     const download = this.#downloads.get(name);
     if (download?.peer === peer && download.merge === null) this.#discard(name, turn);
@@ -172,7 +173,7 @@ export class SnapshotTransfers {
   /** Called when the connection to the peer opens or closes. The next sync can then request a snapshot without delay. */
   reconnected(peer: string): void {
     for (const download of this.#downloads.values()) if (download.peer === peer && download.merge === null) pause(download);
-    for (const [key, each] of this.#unhelpful) if (key.startsWith(`${peer} `)) each.at = -Infinity;
+    for (const [key, each] of this.#unusedSnapshots) if (key.startsWith(`${peer} `)) each.at = -Infinity;
   }
 
   /**
@@ -217,7 +218,7 @@ export class SnapshotTransfers {
       this.#listener.counted(peer, name, 'sent', operations);
       this.#listener.released(name, incoming);
     }
-    this.#tick(incoming);
+    this.#ensureTimer(incoming);
     return null;
   }
 
@@ -232,7 +233,7 @@ export class SnapshotTransfers {
     if (part * PART_BYTES > this.#bytesMax(name)) {
       this.#discard(name, incoming);
       const what = `holds more than the ${this.#bytesMax(name)} bytes that the quota allows for this scope: raise config.quota`;
-      this.#refuse(peer, name, now, { kind: 'over-quota', what });
+      this.#recordUnusedSnapshot(peer, name, now, { kind: 'over-quota', what });
       return null;
     }
     this.#listener.carried(peer, 'received', piece.length, incoming);
@@ -274,10 +275,10 @@ export class SnapshotTransfers {
         this.#requestPart(name, download, turn);
       }
     }
-    if (this.list().length > 0) this.#tick(turn);
+    if (this.list().length > 0) this.#ensureTimer(turn);
   }
 
-  #tick({ now, out }: Turn): void {
+  #ensureTimer({ now, out }: Turn): void {
     if (!this.#ticking) out.timer(this.#timer, now + TICK);
     this.#ticking = true;
   }
@@ -292,7 +293,7 @@ export class SnapshotTransfers {
   #resume(name: string, download: Download, turn: Turn): void {
     download.request = { askedAt: turn.now, heardAt: turn.now, wait: TICK };
     this.#requestPart(name, download, turn);
-    this.#tick(turn);
+    this.#ensureTimer(turn);
   }
 
   #requestPart(name: string, { peer, parts, request }: Download, { now, out }: Turn): void {
@@ -316,35 +317,35 @@ export class SnapshotTransfers {
   /** Merges a complete download and yields the cost of each step. `turn.at` is the turn in which the current step runs. */
   *#merge(name: string, download: Download, turn: { readonly at: Turn }): Generator<number, void> {
     const { peer, parts, resumed, attempt } = download;
-    const older = this.#scopes.get(name)!.scope;
-    const compactedLogs = yield* readSnapshot(parts, older, resumed);
+    const currentScope = this.#scopes.get(name)!.scope;
+    const compactedLogs = yield* readSnapshot(parts, currentScope, resumed);
     if (compactedLogs === null) {
       this.#discard(name, turn.at);
       if (attempt < ATTEMPTS_MAX) this.#resume(name, this.#begin(peer, name, attempt + 1), turn.at);
-      else this.#refuse(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a damaged snapshot' });
+      else this.#recordUnusedSnapshot(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a damaged snapshot' });
       return;
     }
     const next = this.#scopes.createNextGeneration(name);
     const put = (key: string, value: string | null): void => turn.at.out.put('log', key, value);
-    const { outcome, forked, erased } = yield* mergeSnapshot(compactedLogs, older, next.scope, turn.at.now, () =>
+    const { outcome, forked, erased } = yield* mergeSnapshot(compactedLogs, currentScope, next.scope, turn.at.now, () =>
       next.logs.save(put, 1),
     );
     if (outcome === 'forged') {
-      this.#refuse(peer, name, turn.at.now, {
+      this.#recordUnusedSnapshot(peer, name, turn.at.now, {
         kind: 'withheld',
         what: 'sent a snapshot that contradicts what its authors signed',
       });
     } else if (forked.length > 0) {
       const what = `compacted another history of ${forked.length} of the logs than this replica holds: they cannot be merged`;
-      this.#refuse(peer, name, turn.at.now, { kind: 'forked', what });
-    } else if (outcome === 'unchanged') this.#refuse(peer, name, turn.at.now, null);
-    else this.#unhelpful.delete(`${peer} ${name}`);
+      this.#recordUnusedSnapshot(peer, name, turn.at.now, { kind: 'forked', what });
+    } else if (outcome === 'unchanged') this.#recordUnusedSnapshot(peer, name, turn.at.now, null);
+    else this.#unusedSnapshots.delete(`${peer} ${name}`);
     if (outcome !== 'merged') {
       for (const _ of next.logs.dropAll((key) => put(key, null))) yield 2;
       return this.#discard(name, turn.at);
     }
     const before = this.#scopes.replace(name, next, turn.at);
-    this.#listener.counted(peer, name, 'received', operationsIn(next.scope) - operationsIn(older));
+    this.#listener.counted(peer, name, 'received', operationsIn(next.scope) - operationsIn(currentScope));
     this.#listener.onScopeReplaced(peer, name, turn.at);
     this.#deleteStoredParts(name, download, turn.at);
     if (erased) this.#scrub(name, turn.at); // scrub now as well as below, in case the host stops before the cleanup ends
@@ -356,8 +357,8 @@ export class SnapshotTransfers {
     this.#downloads.delete(name);
   }
 
-  #refuse(peer: string, scope: string, at: Millis, why: Pick<Refusal, 'kind' | 'what'> | null): void {
-    this.#unhelpful.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
+  #recordUnusedSnapshot(peer: string, scope: string, at: Millis, why: Pick<Refusal, 'kind' | 'what'> | null): void {
+    this.#unusedSnapshots.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
   }
 
   /** Ends a download and deletes its stored parts, which may contain text that has since been erased. */

@@ -46,9 +46,9 @@ export class Snapshot {
     const from = number * PART_BYTES;
     if (from < this.#offset) [this.#pieces, this.#window, this.#offset] = [encodePieces(this.#scope), NO_BYTES, 0];
     for (;;) {
-      const passed = Math.min(from - this.#offset, this.#window.length);
-      this.#window = this.#window.subarray(passed);
-      this.#offset += passed;
+      const skippedBytes = Math.min(from - this.#offset, this.#window.length);
+      this.#window = this.#window.subarray(skippedBytes);
+      this.#offset += skippedBytes;
       if (this.#window.length > PART_BYTES) return { bytes: this.#window.subarray(0, PART_BYTES), last: false };
       const { done, value } = this.#pieces.next();
       if (done === true) return { bytes: this.#window, last: true };
@@ -93,7 +93,7 @@ export function* readSnapshot(
   const from = new ByteReader(concatParts(parts));
   const compactedLogs: CompactedLog[] = [];
   let checksum: Uint8Array = new Uint8Array(8);
-  for (let left = from.varint(); left > 0; left--) {
+  for (let remaining = from.varint(); remaining > 0; remaining--) {
     const bytes = from.raw(from.varint());
     const compacted = parseCompactedLog(new ByteReader(bytes), scope);
     if (compacted === null) return null;
@@ -102,7 +102,7 @@ export function* readSnapshot(
     yield compacted.rows.length * FOLD_COST;
   }
   let matches = !resumed;
-  for (let left = from.varint(); left > 0 && !from.failed; left--) {
+  for (let remaining = from.varint(); remaining > 0 && !from.failed; remaining--) {
     const bytes = from.raw(8);
     if (from.varint() === CHECKSUM) matches = equalBytes(bytes, checksum);
   }
@@ -134,23 +134,23 @@ export function* mergeSnapshot(
   store: () => void,
 ): Generator<number, Merged> {
   const forked: LogName[] = [];
-  const ended = (outcome: Merged['outcome'], erased = false): Merged => ({ outcome, forked, erased });
+  const mergeResult = (outcome: Merged['outcome'], erased = false): Merged => ({ outcome, forked, erased });
   const accepted: CompactedLog[] = [];
   for (const compacted of admittedLogs(compactedLogs, older)) {
     const verdict = verifyCompactedLog(compacted, older);
-    if (verdict === 'forged') return ended('forged');
+    if (verdict === 'forged') return mergeResult('forged');
     if (verdict === 'forked') forked.push(compacted.name);
     else accepted.push(compacted);
     yield compacted.rows.length * FOLD_COST;
   }
   // `mark.length` is the number of compacted operations. If every local log is at least that long, nothing is new.
-  if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return ended('unchanged');
+  if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return mergeResult('unchanged');
   let erased = false;
   for (const compacted of accepted) {
     const [merged, log] = [mergeCompactedLog(compacted, older), older.log(compacted.name)];
     // `stripped` lists the operations whose payload has been replaced by its hash.
     erased ||= log !== null && (dropsPayload(log, merged) || log.stripped.size > 0);
-    if (initFromCompactedLog(merged, into) === null) return ended('forged');
+    if (initFromCompactedLog(merged, into) === null) return mergeResult('forged');
     yield ADD_LOG_COST;
   }
   for (const log of older.logs) {
@@ -165,7 +165,7 @@ export function* mergeSnapshot(
     for (const log of older.logs) {
       const start = into.log(log.name)?.length ?? 0;
       if (start >= log.signed) continue;
-      if (!copySegments(log, start, into, now)) return ended('forged');
+      if (!copySegments(log, start, into, now)) return mergeResult('forged');
       busy = true;
       yield ADD_LOG_COST;
     }
@@ -175,7 +175,7 @@ export function* mergeSnapshot(
       busy = true;
     }
   }
-  return ended('merged', erased || into.erasures > 0);
+  return mergeResult('merged', erased || into.erasures > 0);
 }
 
 /** Copies the signed operations of `log` from position `start` on. Returns false if `into` rejects any of them. */

@@ -294,10 +294,10 @@ export class SyncSession {
 
   /** Restarts all exchanges with full scope names, because the peer has restarted and lost the numbers. */
   #restartWithNames(now: Millis): void {
-    const begun = [...this.#exchanges.keys()];
+    const activeScopes = [...this.#exchanges.keys()];
     this.#numbers.clear();
     this.#exchanges.clear();
-    this.#out = begun.flatMap((name) => this.sync(name, now));
+    this.#out = activeScopes.flatMap((name) => this.sync(name, now));
   }
 
   /** Advances a scope's exchange by one message. Returns the description of a protocol violation, or null. */
@@ -371,9 +371,9 @@ export class SyncSession {
   /** Runs the search for differing logs until this call's budget is spent. A finished search returns the request to send. */
   #continueSearch(name: string, exchange: Exchange, search: Generator<number, Uint8Array>): void {
     exchange.search = search;
-    for (let left = this.#searchBudget; left > 0;) {
+    for (let remainingBudget = this.#searchBudget; remainingBudget > 0;) {
       const { done, value } = search.next();
-      if (done !== true) left -= value;
+      if (done !== true) remainingBudget -= value;
       else {
         exchange.search = null;
         return this.#request(name, exchange, value);
@@ -444,11 +444,11 @@ export class SyncSession {
    */
   #onResponse(name: string, scope: Scope, exchange: Exchange, reader: ByteReader, now: Millis): string | null {
     const flags = reader.byte();
-    const taken = applyDelta(scope, reader.rest(), now, PIECE);
-    exchange.received += taken.added;
-    if (taken.added > 0 || taken.forked) this.#changed.add(name);
-    exchange.whole = requestWholeLogs(scope, taken) ?? exchange.whole;
-    if (taken.bytes) return 'the operations from the peer are malformed';
+    const applied = applyDelta(scope, reader.rest(), now, PIECE);
+    exchange.received += applied.added;
+    if (applied.added > 0 || applied.forked) this.#changed.add(name);
+    exchange.whole = requestWholeLogs(scope, applied) ?? exchange.whole;
+    if (applied.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
     const isDuplicated = exchange.unanswered > 1;
     exchange.unanswered = 0; // reset instead of decremented, because a response may have been lost
@@ -460,7 +460,7 @@ export class SyncSession {
       this.#request(name, exchange, exchange.whole);
       return null;
     }
-    exchange.barren = exchange.received === exchange.before && !taken.forked;
+    exchange.barren = exchange.received === exchange.before && !applied.forked;
     if (exchange.audited && exchange.barren) this.#lacksPayloads.add(name);
     const payloadRequest = exchange.audited ? this.#missingPayloadRequest(name, scope) : null;
     if (payloadRequest !== null) {
@@ -484,12 +484,12 @@ export class SyncSession {
   #acknowledge(name: string, scope: Scope, exchange: Exchange, equal: boolean): void {
     this.#acks += 1;
     exchange.lengths = signedLengths(scope);
-    const withState =
+    const includesAudit =
       equal && this.#audits && this.#isSaltShared && !scope.refolding && (exchange.audited || this.#acks % AUDIT_EVERY === 0);
     this.#send('ack', name, (to) => {
       to.raw(exchange.cells.subarray(0, ECHO_BYTES));
       to.byte(equal ? 1 : 0);
-      if (withState) to.raw(scope.fold.sketch.encode(1));
+      if (includesAudit) to.raw(scope.fold.sketch.encode(1));
     });
     this.#conclude(name, exchange, equal);
   }

@@ -14,7 +14,7 @@ import { LargeMap } from '../../../core/structures/index.ts';
 import { type Evidence, Reputation, trustTable, type Vouch } from '../trust/index.ts';
 import { DEFAULT_SCOPE_SETTINGS, mayRead, parseRequester, baseScopeName } from './access.ts';
 import type { MemoryConfig } from './config.ts';
-import { isVerdict, TRUST_HOLDS, TRUST_VOUCH } from './entry-requests.ts';
+import { isVerification, TRUST_HOLDS, TRUST_VOUCH } from './entry-requests.ts';
 import type { EntryScope } from './entry-scope.ts';
 import type { Federations } from './federations.ts';
 import type { MemoryPart } from './actor-part.ts';
@@ -85,7 +85,7 @@ export class TrustEvidence implements MemoryPart {
         this.#vouches.set(id, { from: author, to: subject, trust });
         if (this.#vouches.size > VOUCHES_MAX) this.#vouches.delete(this.#vouches.keys().next().value!);
         this.#tables.clear();
-      } else if (isVerdict(relation)) {
+      } else if (isVerification(relation)) {
         const holds = relation === TRUST_HOLDS;
         const verdict = { rater: author, author: subject, claim: object, scope: baseScopeName(scope), holds, at };
         const claim = this.#claims.get(object) ?? { said: undefined, verdicts: new Map<string, Evidence>() };
@@ -148,28 +148,28 @@ export class TrustEvidence implements MemoryPart {
   }
 
   /** Returns one reader's trust in each author, in thousandths. The key `*` has the default for all other authors. */
-  tableFor(viewer: string, now: Millis): Readonly<Record<string, number>> {
-    const cached = this.#tables.get(viewer);
+  tableFor(reader: string, now: Millis): Readonly<Record<string, number>> {
+    const cached = this.#tables.get(reader);
     if (cached !== undefined && now < cached.until) return cached.table;
     const { trust } = this.#config;
-    const speaker = parseRequester(viewer, undefined, new Set());
+    const requester = parseRequester(reader, undefined, new Set());
     const readable = (scope: string): boolean => {
       const members = scope.startsWith('collective/') ? this.#federations.members(scope.slice('collective/'.length)) : null;
-      return mayRead(speaker, scope, { ...DEFAULT_SCOPE_SETTINGS, members });
+      return mayRead(requester, scope, { ...DEFAULT_SCOPE_SETTINGS, members });
     };
-    const basis = { viewer, vouches: [...this.#vouches.values()], evidence: this.#evidence, readable, now };
+    const basis = { viewer: reader, vouches: [...this.#vouches.values()], evidence: this.#evidence, readable, now };
     const table = { ...trustTable(trust, basis) };
     // For the other members of the reader's federations, use the federation's trust rules. The result is capped by the trust that
     // the federation assigns to that member.
-    for (const { trust: rules, members } of this.#federations.federationsFor(viewer)) {
+    for (const { trust: rules, members } of this.#federations.federationsFor(reader)) {
       const federationTable = trustTable(rules, basis);
       for (const { agent, trust: cap } of members) {
-        if (agent !== viewer) table[agent] = Math.min(cap, federationTable[agent] ?? federationTable['*'] ?? 0);
+        if (agent !== reader) table[agent] = Math.min(cap, federationTable[agent] ?? federationTable['*'] ?? 0);
       }
     }
     const bucket = trust.model === 'reputation' ? trust.bucket : 86_400_000;
     if (this.#tables.size >= 1024) this.#tables.clear();
-    this.#tables.set(viewer, { until: (Math.floor(now / bucket) + 1) * bucket, table });
+    this.#tables.set(reader, { until: (Math.floor(now / bucket) + 1) * bucket, table });
     return table;
   }
 }

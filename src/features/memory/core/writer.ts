@@ -146,7 +146,7 @@ export class ScopeWriter {
     this.#payload.at = 0;
     writeValue(this.#payload, archived);
     const masks = new Map<LocalDot, number>();
-    for (const each of this.#live(record, 1 << FIELD_ARCHIVED)) supersede(masks, each);
+    for (const each of this.#liveItems(record, 1 << FIELD_ARCHIVED)) supersede(masks, each);
     // Writes the operation, whose values are already in `#payload`, to the log, and applies it locally. If the log has `keys`,
     // the payload is encrypted (`sealed`).
     return this.#append('archive', record, masks, [], [FIELD_ARCHIVED], [ACTIONS.set], now);
@@ -155,7 +155,7 @@ export class ScopeWriter {
   delete(record: LocalDot, now: number): WriteResult {
     if (!this.#isLive(record)) return noRecord;
     const masks = new Map<LocalDot, number>();
-    for (const each of this.#live(record, EVERY_FIELD)) supersede(masks, each);
+    for (const each of this.#liveItems(record, EVERY_FIELD)) supersede(masks, each);
     this.#payload.at = 0;
     return this.#append('delete', record, masks, [], [FIELD_DELETED], [ACTIONS.delete], now);
   }
@@ -186,7 +186,7 @@ export class ScopeWriter {
     if (sources.length > SOURCES_MAX) return writeError('bounds', `an operation names at most ${SOURCES_MAX} sources`);
     const withValues = changes.some((each) => !('set' in each));
     if (record !== null && !this.#isLive(record)) return noRecord;
-    const live = record === null ? [] : this.#live(record, this.#touchedFields(changes), withValues);
+    const live = record === null ? [] : this.#liveItems(record, this.#touchedFields(changes), withValues);
     const masks = new Map<LocalDot, number>();
     for (const each of live) if (each.field === FIELD_DELETED) supersede(masks, each); // a write undeletes the record
     const payload = this.#payload;
@@ -214,9 +214,9 @@ export class ScopeWriter {
         const own = live.find((each) => each.field === number && this.#isOwn(each.dot) && each.action === action);
         if (own !== undefined) {
           supersede(masks, own);
-          const counted = readValue(new ByteReader(own.value));
+          const previousCount = readValue(new ByteReader(own.value));
           payload.at = start;
-          writeValue(payload, (change as { count: number }).count + (typeof counted === 'number' ? counted : 0));
+          writeValue(payload, (change as { count: number }).count + (typeof previousCount === 'number' ? previousCount : 0));
         }
       } else {
         const bytes = payload.bytes.subarray(start, payload.at);
@@ -263,7 +263,7 @@ export class ScopeWriter {
     const dot = makeDot(log.index, sequence);
     // A header refers to another log by a reference number, and includes that log's full name on first use only. Earlier
     // operations have already named the logs whose numbers are below this count.
-    let named = log.logs.length;
+    let namedLogCount = log.logs.length;
     const target = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
     for (const [other, mask] of masks)
@@ -278,8 +278,8 @@ export class ScopeWriter {
     to.at = 0;
     const parts = { kind, record: target, supersedes, sources: sourceReferences, fields, actions, sealed };
     writeHeader(to, parts, stamp, log.stamp(sequence - 1), payloadBytes.length, (number) => {
-      if (number < named) return null;
-      named += 1;
+      if (number < namedLogCount) return null;
+      namedLogCount += 1;
       return this.#scope.logs[log.logs[number]!]!.name;
     });
     const payload = to.at;
@@ -322,7 +322,7 @@ export class ScopeWriter {
   }
 
   /** Returns the record's live items in the fields of the bit mask `wanted`. With `withValues`, also reads their values. */
-  #live(record: LocalDot, wanted: number, withValues = false): readonly LiveChange[] {
+  #liveItems(record: LocalDot, wanted: number, withValues = false): readonly LiveChange[] {
     // Pairs of an operation's dot and the bit mask of its live items.
     const live = this.#scope.fold.record(record)?.live ?? [];
     const items: LiveChange[] = [];
@@ -333,13 +333,13 @@ export class ScopeWriter {
       const sequence = dot % DOTS_PER_LOG;
       log.read(sequence, reader);
       const from = storedReader;
-      const withheld = !withValues || log.stripped.has(sequence) || !log.values(sequence, reader, from);
+      const omitsValues = !withValues || log.stripped.has(sequence) || !log.values(sequence, reader, from);
       for (let item = 0; item < reader.changes; item++) {
         const start = from.at;
-        if (!withheld && reader.actions[item] !== ACTIONS.delete) skipValue(from);
+        if (!omitsValues && reader.actions[item] !== ACTIONS.delete) skipValue(from);
         // Skip the item unless it is live and its field is wanted.
         if (((live[i + 1]! >>> item) & (wanted >>> reader.fields[item]!) & 1) === 0) continue;
-        const value = withheld ? NO_VALUE : from.bytes.subarray(start, from.at);
+        const value = omitsValues ? NO_VALUE : from.bytes.subarray(start, from.at);
         items.push({ dot, item, field: reader.fields[item]!, action: reader.actions[item]!, value });
       }
     }

@@ -80,7 +80,7 @@ export class Exchange {
 
   async #pull(): Promise<void> {
     const { rows: store, cipher } = this.store;
-    let hasTaken = false;
+    let hasReceivedRows = false;
     /* oxlint-disable no-await-in-loop -- page after page */
     for (let isLast = false; !isLast;) {
       const { head, rows } = await store.read(this.#head.version, PAGE_ROWS);
@@ -90,17 +90,17 @@ export class Exchange {
         continue;
       }
       if (rows.length > 0) {
-        const opened = await Promise.all(
+        const decrypted = await Promise.all(
           rows.map(async ({ key, version, bytes }) => ({ key, version, bytes: await openValue(cipher, bytes, key, store.name) })),
         );
-        await this.#replica.turns.stepwise((turn) => this.#index.apply(opened, turn));
-        this.#isChanged = hasTaken = true;
+        await this.#replica.turns.stepwise((turn) => this.#index.apply(decrypted, turn));
+        this.#isChanged = hasReceivedRows = true;
       }
       isLast = rows.length < PAGE_ROWS;
       this.#head = isLast ? head : { id: head.id, version: rows.at(-1)!.version };
     }
     /* oxlint-enable no-await-in-loop */
-    if (hasTaken) await this.#replica.settled();
+    if (hasReceivedRows) await this.#replica.settled();
   }
 
   /** Writes what the store lacks. Returns false if there is more to write, or another replica wrote first. */

@@ -81,7 +81,7 @@ export class StoreLink {
       bus: host.bus,
       ask: (actor, question) => host.ask(actor, question),
       say: (contract, data, headers) =>
-        this.#sharing.isAuthoritative ? this.#say(host, contract, data, headers) : host.say(contract, data, headers),
+        this.#sharing.isAuthoritative ? this.#sendWithSync(host, contract, data, headers) : host.say(contract, data, headers),
       close: async () => {
         const wasRunning = this.#isRunning;
         this.#isRunning = false;
@@ -98,24 +98,29 @@ export class StoreLink {
    * Sends a request to the memory actor when the stores are authoritative. A read syncs first, and a write syncs afterwards. If a
    * store already has a memory under a learn request's idempotency key, that memory's id is returned.
    */
-  async #say<T>(host: OpenHost, contract: Contract<T>, data: T, headers: Parameters<typeof host.say<T>>[2]): Promise<Json> {
+  async #sendWithSync<T>(
+    host: OpenHost,
+    contract: Contract<T>,
+    data: T,
+    headers: Parameters<typeof host.say<T>>[2],
+  ): Promise<Json> {
     if (READS.has(contract.type)) {
       await this.sync();
       return host.say(contract, data, headers);
     }
     const { source, idempotencyKey } = headers ?? {};
     const isKeyed = contract.type === memory.LearnIntent.type && source !== undefined && idempotencyKey !== undefined;
-    const claimed = async (): Promise<string | null> =>
+    const findIdByKey = async (): Promise<string | null> =>
       isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null;
     // The request may refer to a memory that another replica has just stored.
     if (contract.type !== memory.LearnIntent.type) await this.sync();
-    const first = await claimed();
-    if (first !== null) return { ok: true, id: first, token: first };
+    const existingId = await findIdByKey();
+    if (existingId !== null) return { ok: true, id: existingId, token: existingId };
     const answer = (await host.say(contract, data, headers)) as unknown as memory.MemoryAnswer;
     if (!answer.ok) return answer;
     for (const exchange of this.#exchanges) exchange.changed();
     await this.sync();
-    const id = await claimed();
+    const id = await findIdByKey();
     return id === null ? answer : { ...answer, id, token: id };
   }
 

@@ -20,9 +20,9 @@ import { RECORD_VERSION, SUMMARY_TABLE } from '../core/scope-summary.ts';
 
 type Fields = Record<string, Json | undefined>;
 
-const SUM = /^\{"sum":(\d+),/;
+const CHECKSUM_PREFIX = /^\{"sum":(\d+),/;
 /** Matches the idempotency record of a successful write, and captures its id, scope and expiry. */
-const WRITTEN =
+const SUCCESSFUL_WRITE =
   /^\{"result":"\{\\"id\\":\\"([\w.]+)\\",\\"ok\\":true,\\"scope\\":\\"([^"\\]+)\\",\\"token\\":\\"\1\\"\}","until":(\d+)\}$/;
 
 /**
@@ -66,7 +66,7 @@ export function encodeRecord(write: RecordWrite): RecordWrite {
   const { table, key, value } = write;
   if (value === null) return write;
   if (isIdempotencyRecord(write)) {
-    const [, id, scope, until] = WRITTEN.exec(value) ?? [];
+    const [, id, scope, until] = SUCCESSFUL_WRITE.exec(value) ?? [];
     return id === undefined ? write : { ...write, value: `[${until},"${id}","${scope}"]` };
   }
   if (!hasChecksum(write)) return write;
@@ -98,7 +98,7 @@ export function decodeValue(record: StoredWrite): Json | null {
     );
   }
   if (!hasChecksum(record)) return parseJsonOrNull(value);
-  const [start, sum] = SUM.exec(value) ?? [];
+  const [start, sum] = CHECKSUM_PREFIX.exec(value) ?? [];
   const rest = value.slice(start?.length);
   if (start === undefined || crc32(key + rest) !== Number(sum)) return null;
   const fields = JSON.parse(`{${rest}`) as Fields;

@@ -150,12 +150,12 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   // These relations record that an agent verified another memory, which is valid only with that agent's signature.
   if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') return 'a verification cannot be imported';
   for (const name of unknown) {
-    const near = nearest(name, Object.keys(FIELDS));
-    warn(`the unknown field ${describeValue(name)} is ignored${near === null ? '' : `; did you mean "${near}"?`}`);
+    const suggestion = nearest(name, Object.keys(FIELDS));
+    warn(`the unknown field ${describeValue(name)} is ignored${suggestion === null ? '' : `; did you mean "${suggestion}"?`}`);
   }
-  const { id: named, importKey, otherVersions = [], at, validFrom, validTo, status, ...fields } = entry;
-  const id = typeof named === 'string' && MEMORY_ID.test(named) ? named : null;
-  if (named !== undefined && id === null) warn('an "id" that Skein did not assign is ignored');
+  const { id: givenId, importKey, otherVersions = [], at, validFrom, validTo, status, ...fields } = entry;
+  const id = typeof givenId === 'string' && MEMORY_ID.test(givenId) ? givenId : null;
+  if (givenId !== undefined && id === null) warn('an "id" that Skein did not assign is ignored');
   if (status === 'verified') warn('a verified memory is imported as reported, because the verification was signed elsewhere');
   if (otherVersions.length > 0) warn('concurrent revisions are imported as separate memories');
   const times = Object.entries({ at, validFrom, validTo }).flatMap(([name, time]) =>

@@ -156,12 +156,12 @@ class Import {
   /** Maps the ids in the source to the ids of the stored memories. */
   readonly #ids = new Map<string, string>();
   /** The hash of each file and folder that notes were read from, by path. */
-  readonly #sources = new Map<string, string>();
+  readonly #sourceHashes = new Map<string, string>();
   /**
    * The memories of this import, by id. The value is the origin (`file:line`) for a note's paragraph, and an empty string for any
    * other entry.
    */
-  readonly #current = new Map<string, string>();
+  readonly #importedOrigins = new Map<string, string>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
   readonly #warnings = new Map<string, { readonly where: string; count: number }>();
 
@@ -228,7 +228,7 @@ class Import {
    */
   async #endRemoved(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
-    const sources = new Set([...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sources.values()]);
+    const sources = new Set([...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sourceHashes.values()]);
     const validTo = Date.now() - 1;
     const [removed, earlier]: [string[], ImportedNote[]] = [[], []];
     /* oxlint-disable no-await-in-loop -- page by page */
@@ -237,12 +237,12 @@ class Import {
       for (const note of notes) {
         const noteSources = sourcesIn(note.key);
         if (noteSources.length === 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
-        else if (!this.#current.has(note.id) && noteSources.some((source) => sources.has(source))) removed.push(note.id);
+        else if (!this.#importedOrigins.has(note.id) && noteSources.some((source) => sources.has(source))) removed.push(note.id);
       }
       after = next;
     }
     const { compareEarlierNotes } = await import('./earlier-notes.ts');
-    const { outdated, doubtful } = compareEarlierNotes(earlier, this.#current);
+    const { outdated, doubtful } = compareEarlierNotes(earlier, this.#importedOrigins);
     for (const name of doubtful)
       this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');
     const ended = [...removed, ...outdated].map((id) => ({
@@ -259,8 +259,8 @@ class Import {
   }
 
   #cachedSourceHash(path: string): string {
-    if (!this.#sources.has(path)) this.#sources.set(path, sourceHash(path, this.#options.tags ?? []));
-    return this.#sources.get(path)!;
+    if (!this.#sourceHashes.has(path)) this.#sourceHashes.set(path, sourceHash(path, this.#options.tags ?? []));
+    return this.#sourceHashes.get(path)!;
   }
 
   /** Stores the current batch without its links and sources, whose targets may not exist yet. `finish` adds those. */
@@ -277,7 +277,7 @@ class Import {
       if (result.state === 'new') this.imported += 1;
       else this.#skipped += 1;
       if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
-      this.#current.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
+      this.#importedOrigins.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
       if (links.length + sources.length > 0 || originalIdInOrigin(origin) !== '')

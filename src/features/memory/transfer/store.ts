@@ -26,7 +26,7 @@ import { duplicateKey } from './note-keys.ts';
 
 const PAGE_RECORDS = 256;
 const PAGE_CHARS = 1_000_000;
-const KEYS_KEPT_MS = 10_000;
+const INDEX_EXPIRY_MS = 10_000;
 /** Passed to `parseRequester`, so that no agent has an operator's extra access during an import or export. */
 const NO_OPERATORS: ReadonlySet<string> = new Set();
 
@@ -67,8 +67,8 @@ export class TransferStore {
    * The deduplication index, which maps `<scope> <key>` to a memory id. It is built when an import starts, and dropped soon after
    * the last import ends.
    */
-  readonly #known = new Map<string, string>();
-  /** The ids of the imports for which `#known` is up to date. */
+  readonly #idsByKey = new Map<string, string>();
+  /** The ids of the imports for which `#idsByKey` is up to date. */
   readonly #imports = new Set<string>();
   #expiry: NodeJS.Timeout | undefined;
   #queue: Promise<unknown> = Promise.resolve();
@@ -93,13 +93,13 @@ export class TransferStore {
       this.#checkOpen();
       clearTimeout(this.#expiry);
       try {
-        if (!this.#imports.has(importId)) await this.#index(importId);
-        return await this.#store(agent, entries);
+        if (!this.#imports.has(importId)) await this.#buildIndex(importId);
+        return await this.#storeBatch(agent, entries);
       } catch (error) {
         this.#dropIndex(); // some entries may be stored without being indexed
         throw error;
       } finally {
-        this.#expiry = setTimeout(() => this.#dropIndex(), KEYS_KEPT_MS).unref();
+        this.#expiry = setTimeout(() => this.#dropIndex(), INDEX_EXPIRY_MS).unref();
       }
     });
     this.#queue = batch.catch(() => {});
@@ -193,14 +193,14 @@ export class TransferStore {
     this.#dropIndex();
   }
 
-  async #index(importId: string): Promise<void> {
+  async #buildIndex(importId: string): Promise<void> {
     await this.#client.settled();
-    this.#known.clear();
+    this.#idsByKey.clear();
     for (const record of this.#records.engrams()) {
       const scope = baseScopeName(record.scope);
-      this.#known.set(`${scope} ${contentKey(record)}`, record.id);
+      this.#idsByKey.set(`${scope} ${contentKey(record)}`, record.id);
       if (record.imported !== undefined)
-        this.#known.set(`${scope} ${duplicateKey(record.imported.key, record.validTo)}`, record.id);
+        this.#idsByKey.set(`${scope} ${duplicateKey(record.imported.key, record.validTo)}`, record.id);
     }
     this.#imports.add(importId);
   }
@@ -209,11 +209,11 @@ export class TransferStore {
    * Stores one batch. A request with `into` updates that memory: it ends its validity or adds references. Any other request
    * creates a memory, unless it duplicates a stored memory or an earlier entry of the batch.
    */
-  async #store(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
+  async #storeBatch(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const pending = new Map<string, Promise<Stored>>();
     const stored = entries.map(async ({ id, request }): Promise<Stored> => {
-      if (request.into !== undefined && request.validTo != null) return this.#end(agent, request.into, request.validTo);
-      if (request.into !== undefined) return this.#link(agent, request.into, request);
+      if (request.into !== undefined && request.validTo != null) return this.#endValidity(agent, request.into, request.validTo);
+      if (request.into !== undefined) return this.#addReferences(agent, request.into, request);
       const scope = resolveScopeName(request.scope ?? 'agent', parseRequester(agent, request.instance, NO_OPERATORS));
       const own = duplicateKey(request.key, request.validTo);
       const known = this.#find(scope, [own, ...(id === null ? [] : [id])]);
@@ -224,7 +224,7 @@ export class TransferStore {
       const creating = this.#sendImport(agent, request);
       pending.set(key, creating);
       const created = await creating;
-      if ('id' in created) this.#known.set(key, created.id);
+      if ('id' in created) this.#idsByKey.set(key, created.id);
       return created;
     });
     await Promise.allSettled(stored);
@@ -236,7 +236,7 @@ export class TransferStore {
     for (const key of keys) {
       // Read the record, since it may have been erased. A key with a dot is an exported id, which may also be the id of a local
       // memory.
-      const id = this.#known.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
+      const id = this.#idsByKey.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
       const record = id === null ? null : this.#records.engram(id);
       if (record !== null && baseScopeName(record.scope) === scope) return record;
     }
@@ -244,7 +244,7 @@ export class TransferStore {
   }
 
   /** Adds the references that an imported memory lacks. If the memory is a copy, `origin` is the id of its original. */
-  async #link(agent: string, id: string, { links = [], sources = [], origin }: memory.ImportRequest): Promise<Stored> {
+  async #addReferences(agent: string, id: string, { links = [], sources = [], origin }: memory.ImportRequest): Promise<Stored> {
     const record = this.#records.engram(id);
     if (record?.imported === undefined || record.author !== agent) return { id, state: 'known' };
     const original = origin === undefined ? null : this.#records.engram(origin);
@@ -259,7 +259,7 @@ export class TransferStore {
   }
 
   /** Ends the validity of a paragraph that its note no longer has. */
-  async #end(agent: string, id: string, validTo: number): Promise<Stored> {
+  async #endValidity(agent: string, id: string, validTo: number): Promise<Stored> {
     const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
     this.#imports.clear(); // ending changes the memory's deduplication key, so the index must be rebuilt
     return answer.ok ? { id, state: 'known' } : { refused: answer.message };
@@ -285,7 +285,7 @@ export class TransferStore {
 
   #dropIndex(): void {
     clearTimeout(this.#expiry);
-    this.#known.clear();
+    this.#idsByKey.clear();
     this.#imports.clear();
   }
 

@@ -34,15 +34,15 @@ export function eigenTrust(
   assert(totalPretrust > 0, 'at least one agent must be pre-trusted, or a colluding group could gain all the trust');
   const start = Float64Array.from({ length: peers }, (_, i) => pretrust[i]! / totalPretrust);
   const totalGiven = new Float64Array(peers);
-  const counts = (k: number): boolean => from[k] !== to[k] && value[k]! > 0;
-  for (let k = 0; k < from.length; k++) if (counts(k)) totalGiven[from[k]!]! += value[k]!;
+  const isValidRating = (k: number): boolean => from[k] !== to[k] && value[k]! > 0;
+  for (let k = 0; k < from.length; k++) if (isValidRating(k)) totalGiven[from[k]!]! += value[k]!;
   let scores = start;
   for (let round = 0; round < roundsMax; round++) {
     const next = new Float64Array(peers);
     let danglingScore = 0; // the score of peers without opinions, which is redistributed by pre-trust
     for (let i = 0; i < peers; i++) if (totalGiven[i] === 0) danglingScore += scores[i]!;
     for (let k = 0; k < from.length; k++) {
-      if (counts(k)) next[to[k]!]! += (scores[from[k]!]! * value[k]!) / totalGiven[from[k]!]!;
+      if (isValidRating(k)) next[to[k]!]! += (scores[from[k]!]! * value[k]!) / totalGiven[from[k]!]!;
     }
     let delta = 0;
     for (let i = 0; i < peers; i++) {

@@ -45,7 +45,7 @@ export class Reputation {
   /** Verdicts by id, grouped by rater, author and claim. */
   readonly #verdicts: LargeMap<string, Map<string, Evidence>> = new LargeMap();
   /** For each verdict id: the key of its group in `#verdicts` (`claim`), and its arrival number (`turn`). */
-  readonly #claims: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
+  readonly #groupByVerdict: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
   /** Verdict ids by arrival number, starting at `#oldest`. */
   readonly #idsByArrival: LargeMap<number, string> = new LargeMap();
   #oldest = 0;
@@ -57,20 +57,20 @@ export class Reputation {
     this.delete(id);
     if (evidence.rater === evidence.author) return;
     const claim = [evidence.rater, evidence.author, evidence.claim].join('\n');
-    this.#claims.set(id, { claim, turn: this.#next });
+    this.#groupByVerdict.set(id, { claim, turn: this.#next });
     this.#idsByArrival.set(this.#next++, id);
-    this.#change(claim, (verdicts) => verdicts.set(id, evidence));
-    if (this.#claims.size <= VERDICTS_MAX) return;
+    this.#updateGroup(claim, (verdicts) => verdicts.set(id, evidence));
+    if (this.#groupByVerdict.size <= VERDICTS_MAX) return;
     while (!this.#idsByArrival.has(this.#oldest)) this.#oldest += 1;
     this.delete(this.#idsByArrival.get(this.#oldest)!);
   }
 
   delete(id: string): boolean {
-    const known = this.#claims.get(id);
+    const known = this.#groupByVerdict.get(id);
     if (known === undefined) return false;
-    this.#claims.delete(id);
+    this.#groupByVerdict.delete(id);
     this.#idsByArrival.delete(known.turn);
-    this.#change(known.claim, (verdicts) => verdicts.delete(id));
+    this.#updateGroup(known.claim, (verdicts) => verdicts.delete(id));
     return true;
   }
 
@@ -86,10 +86,10 @@ export class Reputation {
     const scores = new Map<string, number>();
     const currentBucket = Math.floor(now / bucket);
     for (const [author, buckets] of this.#countersFor(bucket)) {
-      const counted = [...buckets.values()].filter(({ at, scope }) => at <= currentBucket && readable(scope));
-      if (counted.length === 0) continue;
+      const visibleCounters = [...buckets.values()].filter(({ at, scope }) => at <= currentBucket && readable(scope));
+      if (visibleCounters.length === 0) continue;
       let score = initial;
-      for (const { at, holds, fails } of counted.toSorted((a, b) => b.at - a.at || (a.scope < b.scope ? -1 : 1))) {
+      for (const { at, holds, fails } of visibleCounters.toSorted((a, b) => b.at - a.at || (a.scope < b.scope ? -1 : 1))) {
         score += power(decay / 1000, currentBucket - at) * (holds * boost - fails * penalty);
       }
       scores.set(author, Math.round(Math.min(1000, Math.max(0, score))));
@@ -98,16 +98,16 @@ export class Reputation {
   }
 
   /** Modifies one group of verdicts, and updates the counters for the change in that group's latest verdict. */
-  #change(claim: string, change: (verdicts: Map<string, Evidence>) => void): void {
-    const words = this.#verdicts.get(claim) ?? new Map<string, Evidence>();
-    const before = latest(words.values());
-    change(words);
-    if (words.size === 0) this.#verdicts.delete(claim);
-    else this.#verdicts.set(claim, words);
-    const after = latest(words.values());
+  #updateGroup(claim: string, change: (verdicts: Map<string, Evidence>) => void): void {
+    const groupVerdicts = this.#verdicts.get(claim) ?? new Map<string, Evidence>();
+    const before = latest(groupVerdicts.values());
+    change(groupVerdicts);
+    if (groupVerdicts.size === 0) this.#verdicts.delete(claim);
+    else this.#verdicts.set(claim, groupVerdicts);
+    const after = latest(groupVerdicts.values());
     for (const [bucket, counters] of this.#counters) {
-      if (before !== null) count(counters, bucket, before, -1);
-      if (after !== null) count(counters, bucket, after, 1);
+      if (before !== null) adjustCounter(counters, bucket, before, -1);
+      if (after !== null) adjustCounter(counters, bucket, after, 1);
     }
   }
 
@@ -117,7 +117,7 @@ export class Reputation {
     if (known !== undefined) return known;
     if (this.#counters.size >= BUCKETS_MAX) this.#counters.clear();
     const counters = new Map<string, Map<string, Counter>>();
-    for (const claim of this.#verdicts.keys()) count(counters, bucket, latest(this.#verdicts.get(claim)!.values())!, 1);
+    for (const claim of this.#verdicts.keys()) adjustCounter(counters, bucket, latest(this.#verdicts.get(claim)!.values())!, 1);
     this.#counters.set(bucket, counters);
     return counters;
   }
@@ -132,7 +132,7 @@ function latest(verdicts: Iterable<Evidence>): Evidence | null {
   return last;
 }
 
-function count(counters: Map<string, Map<string, Counter>>, bucket: Millis, evidence: Evidence, by: 1 | -1): void {
+function adjustCounter(counters: Map<string, Map<string, Counter>>, bucket: Millis, evidence: Evidence, by: 1 | -1): void {
   const { author, scope, holds } = evidence;
   const buckets = counters.get(author) ?? new Map<string, Counter>();
   const at = Math.floor(evidence.at / bucket);

@@ -17,10 +17,10 @@ import type { Line, MeshCommandRequest, MeshCommandReply } from './types.ts';
 import { unknownTarget, countLost } from './replies.ts';
 
 /** Rounds of latency measurement. This many let an agent's own measurements outweigh the defaults of its class. */
-const MEASURED_TIMES = 5;
-const HEALED_MS_MAX = 60_000;
+const MEASUREMENT_ROUNDS = 5;
+const RECOVERY_WAIT_MS_MAX = 60_000;
 const POLL_MS = 100;
-const NOTICED_MS_MAX = 5_000;
+const DETECTION_WAIT_MS_MAX = 5_000;
 
 export class AdminCommands {
   readonly #mesh: LiveMesh;
@@ -57,20 +57,20 @@ export class AdminCommands {
     if (plan) return { ok: true, says: [{ text: planText }], data: { target, lost, reload, breakers } };
     const began = performance.now();
     const done = (await this.#mesh.operate({ action: 'heal', target })) as Awaited<ReturnType<LiveMesh['ills']>>;
-    let [gone, loading] = [lost, done.reload];
-    while (performance.now() - began < HEALED_MS_MAX) {
+    let [stillOffline, loading] = [lost, done.reload];
+    while (performance.now() - began < RECOVERY_WAIT_MS_MAX) {
       // oxlint-disable-next-line no-await-in-loop -- polling
       const ills = await this.#mesh.ills(target);
-      [gone, loading] = [Math.max(ills.restart, countLost(this.#mesh, agents)), ills.reload];
-      if (gone + loading === 0) break;
+      [stillOffline, loading] = [Math.max(ills.restart, countLost(this.#mesh, agents)), ills.reload];
+      if (stillOffline + loading === 0) break;
       // oxlint-disable-next-line no-await-in-loop
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     }
     await this.#mesh.catchUp(agents);
     const tookMs = performance.now() - began;
-    const left = gone + loading;
+    const remaining = stillOffline + loading;
     const says: Line[] = [
-      { text: `${pluralize(lost - gone, 'agent')} restarted` },
+      { text: `${pluralize(lost - stillOffline, 'agent')} restarted` },
       ...replayLines(this.#mesh),
       ...(done.reload + done.breakers === 0
         ? []
@@ -80,14 +80,18 @@ export class AdminCommands {
               tone: 'dim',
             } as const,
           ]),
-      left === 0
+      remaining === 0
         ? { text: `${describeTarget(target)} restored in ${formatDuration(tookMs)}`, tone: 'strong' }
         : {
-            text: `${pluralize(gone, 'agent')} still offline and ${count(loading)} quarantined after ${formatDuration(tookMs)}; the mesh keeps retrying`,
+            text: `${pluralize(stillOffline, 'agent')} still offline and ${count(loading)} quarantined after ${formatDuration(tookMs)}; the mesh keeps retrying`,
             tone: 'alarm',
           },
     ];
-    return { ok: left === 0, says, data: { ...done, target, restarted: lost - gone, left, tookMs: Math.round(tookMs) } };
+    return {
+      ok: remaining === 0,
+      says,
+      data: { ...done, target, restarted: lost - stillOffline, left: remaining, tookMs: Math.round(tookMs) },
+    };
   }
 
   async freeze(command: 'freeze' | 'thaw', target: string, plan: boolean): Promise<MeshCommandReply> {
@@ -101,9 +105,9 @@ export class AdminCommands {
         ? `freeze ${target}: ${pluralize(agents.length, 'agent')} get no new work; ${pluralize(underWay.length, 'operation')} in progress will finish, and state is kept`
         : `thaw ${target}: ${pluralize(agents.length, 'agent')} can take new work`;
     // The id of a halt that covers the target. A thaw cannot lift a halt.
-    const held = command === 'thaw' ? this.#mesh.heldBy(target) : null;
-    if (held !== null)
-      return refused(`${target} is stopped by ${held}; end that with: skein resume ${held}`, 'skein halt --list');
+    const haltId = command === 'thaw' ? this.#mesh.heldBy(target) : null;
+    if (haltId !== null)
+      return refused(`${target} is stopped by ${haltId}; end that with: skein resume ${haltId}`, 'skein halt --list');
     // A thaw ends only a freeze of exactly its target. Refuse it if the target's agents are frozen under another name, such as
     // their sector, because they would stay frozen.
     const others = command === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
@@ -129,43 +133,43 @@ export class AdminCommands {
       };
     const began = performance.now();
     this.#mesh.fail(Number(target.slice('host/'.length)));
-    const until = async (done: () => boolean): Promise<number> => {
-      while (!done() && performance.now() - began < HEALED_MS_MAX)
+    const waitUntil = async (done: () => boolean): Promise<number> => {
+      while (!done() && performance.now() - began < RECOVERY_WAIT_MS_MAX)
         // oxlint-disable-next-line no-await-in-loop -- polling
         await new Promise((resolve) => void setTimeout(resolve, 1));
       return performance.now() - began;
     };
-    const noticedMs = await until(() => countLost(this.#mesh, agents) > 0);
-    const backMs = await until(() => countLost(this.#mesh, agents) === 0);
-    const left = countLost(this.#mesh, agents);
+    const noticedMs = await waitUntil(() => countLost(this.#mesh, agents) > 0);
+    const backMs = await waitUntil(() => countLost(this.#mesh, agents) === 0);
+    const remaining = countLost(this.#mesh, agents);
     // Only a user's module has no known work time; its state is lost with the thread.
     const runsModule = usualMs(this.#mesh.work) === null;
     await this.#mesh.catchUp();
     return {
-      ok: left === 0,
+      ok: remaining === 0,
       says: [
         {
           text: `killed the thread of ${describeTarget(target)}: ${pluralize(agents.length, 'agent')} offline, detected after ${formatDuration(noticedMs)}`,
           tone: 'strong',
         },
-        left === 0
+        remaining === 0
           ? {
               text: `thread restarted; all agents were back after ${formatDuration(backMs)}${runsModule ? '' : ' with their state'}`,
             }
-          : { text: `${pluralize(left, 'agent')} still offline after ${formatDuration(backMs)}`, tone: 'alarm' },
+          : { text: `${pluralize(remaining, 'agent')} still offline after ${formatDuration(backMs)}`, tone: 'alarm' },
         ...(runsModule ? replayLines(this.#mesh) : []),
       ],
-      data: { agents: agents.length, left, noticedMs: Math.round(noticedMs), backMs: Math.round(backMs) },
+      data: { agents: agents.length, left: remaining, noticedMs: Math.round(noticedMs), backMs: Math.round(backMs) },
     };
   }
 
-  /** Kills the target's agents, or `share` percent of them, to test recovery. */
-  async kill(target: string, share: number | undefined, plan: boolean): Promise<MeshCommandReply> {
+  /** Kills the target's agents, or `percent` percent of them, to test recovery. */
+  async kill(target: string, percent: number | undefined, plan: boolean): Promise<MeshCommandReply> {
     if (target.startsWith('host/')) return this.#killHost(target, plan);
     const all = this.#mesh.agentsOf(target).filter((agent) => !this.#mesh.picture.isLost(agent));
     // A percentage picks evenly spaced agents, the same ones each time.
     const agents =
-      share === undefined ? all : all.filter((_, i) => Math.floor(((i + 1) * share) / 100) > Math.floor((i * share) / 100));
+      percent === undefined ? all : all.filter((_, i) => Math.floor(((i + 1) * percent) / 100) > Math.floor((i * percent) / 100));
     if (this.#mesh.agentsOf(target).length === 0) return unknownTarget(target);
     if (agents.length === 0) return refused(`no agent is running in ${target}`, 'skein status mesh');
     if (plan)
@@ -180,7 +184,7 @@ export class AdminCommands {
     this.#mesh.kill(agents);
     // The mesh's coordinator is not told about the kill. Wait until it learns of the loss from the hosts.
     let noticed = 0;
-    while (noticed < agents.length && performance.now() - began < NOTICED_MS_MAX) {
+    while (noticed < agents.length && performance.now() - began < DETECTION_WAIT_MS_MAX) {
       // oxlint-disable-next-line no-await-in-loop -- polling
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS / 4));
       noticed = Math.max(noticed, countLost(this.#mesh, agents));
@@ -221,12 +225,12 @@ export class AdminCommands {
     })) as { firstAgent: number; newClusters: number };
     const began = performance.now();
     const fresh = Uint32Array.from({ length: agents }, (_, i) => done.firstAgent + i);
-    while (countLost(this.#mesh, fresh) > 0 && performance.now() - began < HEALED_MS_MAX)
+    while (countLost(this.#mesh, fresh) > 0 && performance.now() - began < RECOVERY_WAIT_MS_MAX)
       // oxlint-disable-next-line no-await-in-loop -- polling
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     const reportedMs = performance.now() - began;
     await this.#mesh.catchUp();
-    await this.#mesh.measurePaths(MEASURED_TIMES);
+    await this.#mesh.measurePaths(MEASUREMENT_ROUNDS);
     const clustersText = done.newClusters === 0 ? 'existing clusters' : pluralize(done.newClusters, 'new cluster');
     return {
       ok: true,
@@ -235,7 +239,7 @@ export class AdminCommands {
           text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined ${clustersText}; all reported in after ${formatDuration(reportedMs)}`,
           tone: 'strong',
         },
-        { text: `measured the path to each agent ${MEASURED_TIMES} times, for routing`, tone: 'dim' },
+        { text: `measured the path to each agent ${MEASUREMENT_ROUNDS} times, for routing`, tone: 'dim' },
       ],
       data: { ...done, agents, size: this.#mesh.size },
     };
@@ -254,17 +258,19 @@ export class AdminCommands {
         `skein mesh ${action} ${agentClass} ${skills[0]}`,
       );
     const agents = this.#mesh.agentsOf(`class/${agentClass}`).length;
-    const gets = action === 'exclude' ? `no more ${capability} work` : `${capability} work again`;
+    const effectText = action === 'exclude' ? `no more ${capability} work` : `${capability} work again`;
     if (plan)
       return {
         ok: true,
-        says: [{ text: `${pluralize(agents, 'agent')} of class ${agentClass}, and any that join later, would get ${gets}` }],
+        says: [
+          { text: `${pluralize(agents, 'agent')} of class ${agentClass}, and any that join later, would get ${effectText}` },
+        ],
         data: { agents },
       };
     const done = await this.#mesh.operate({ action, target: `class/${agentClass}`, capability });
     return {
       ok: true,
-      says: [{ text: `class ${agentClass} gets ${gets}`, tone: 'strong' }],
+      says: [{ text: `class ${agentClass} gets ${effectText}`, tone: 'strong' }],
       data: done,
       next: action === 'exclude' ? `skein mesh include ${agentClass} ${capability}` : '',
     };
@@ -276,7 +282,7 @@ export class AdminCommands {
    */
   async calibrate(target: string): Promise<MeshCommandReply> {
     const done = (await this.#mesh.operate({ action: 'calibrate', target })) as { clusters?: number };
-    const rounds = await this.#mesh.measure(MEASURED_TIMES);
+    const rounds = await this.#mesh.measure(MEASUREMENT_ROUNDS);
     const status = await this.#mesh.status();
     return {
       ok: true,

@@ -66,15 +66,17 @@ export class JobCommands {
   async show(number: number): Promise<MeshCommandReply> {
     const job = await this.#mesh.job(number);
     if (job === null) return refused(`job ${number} does not exist`, 'skein mesh jobs');
-    const isOver = job.ended_at !== null;
-    const left = job.agent === null ? '' : `output directory: ${this.#mesh.directoryOf(number)}`;
+    const hasEnded = job.ended_at !== null;
+    const directoryText = job.agent === null ? '' : `output directory: ${this.#mesh.directoryOf(number)}`;
     const says: Line[] = [
       ...jobLines([job], Date.now()),
-      ...(isOver ? job.answer.split('\n').map((text): Line => ({ text, tone: job.state === 'done' ? 'strong' : 'plain' })) : []),
-      ...(isOver && left !== '' ? [{ text: left, tone: 'dim' } as const] : []),
+      ...(hasEnded
+        ? job.answer.split('\n').map((text): Line => ({ text, tone: job.state === 'done' ? 'strong' : 'plain' }))
+        : []),
+      ...(hasEnded && directoryText !== '' ? [{ text: directoryText, tone: 'dim' } as const] : []),
     ];
-    const next = isOver ? await this.#mesh.stageAfter(number) : null;
-    if (next === null) return { ok: !isOver || job.state === 'done', says, data: job, ...(isOver ? {} : { jobs: [number] }) };
+    const next = hasEnded ? await this.#mesh.stageAfter(number) : null;
+    if (next === null) return { ok: !hasEnded || job.state === 'done', says, data: job, ...(hasEnded ? {} : { jobs: [number] }) };
     if (next.jobs.length > 0) return { ok: true, says, data: job, jobs: next.jobs.map((each) => each.job) };
     return operationReply(next, [...says, ...next.result.answers.map(({ answer }): Line => ({ text: answer, tone: 'strong' }))]);
   }

@@ -8,7 +8,7 @@
 import type { mesh } from '../../../core/contracts/index.ts';
 import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../phase-summary.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { arrivalLines, behindLines, pluralize, refused, SHOWN, formatClockTime } from '../format.ts';
+import { arrivalLines, behindLines, pluralize, refused, ITEMS_SHOWN_MAX, formatClockTime } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { AskOptions, Told, WorkOptions } from '../live/types.ts';
 import type { Line, MeshCommandRequest, MeshCommandReply } from './types.ts';
@@ -35,9 +35,12 @@ export class MessagingCommands {
     if (where === null) return unknownTarget(request.target!);
     // Broadcasts to all agents are delivered in order, so this one would have to wait for the target time of a pending one. Their
     // operation ids start with `sync-`.
-    const first = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
-    if (where === undefined && first !== undefined && first.target > Date.now() + QUEUE_MS_MAX)
-      return refused(`another broadcast is scheduled for ${formatClockTime(first.target)}; send this one after it`, 'skein top');
+    const pendingBroadcast = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
+    if (where === undefined && pendingBroadcast !== undefined && pendingBroadcast.target > Date.now() + QUEUE_MS_MAX)
+      return refused(
+        `another broadcast is scheduled for ${formatClockTime(pendingBroadcast.target)}; send this one after it`,
+        'skein top',
+      );
     const outcome = await this.#mesh.broadcast(request.text, operationOptions(request, where));
     const { strategy } = request;
     const isOrdered = strategy === 'wave' || strategy === 'priority-first';
@@ -46,8 +49,8 @@ export class MessagingCommands {
     const isForEveryone = where === undefined && !(isOrdered && stoppedAfter(outcome.result, strategy) !== null);
     const answer = this.#reply(outcome, [...says, ...(isForEveryone ? behindLines(this.#mesh.behind) : [])], request);
     if (where === undefined || outcome.result.status !== 'PARTIAL') return answer;
-    const never = 'targeted broadcasts are not redelivered: send it again when the missing agents are back';
-    return { ...answer, says: [...answer.says, { text: never }] };
+    const noRedeliveryNote = 'targeted broadcasts are not redelivered: send it again when the missing agents are back';
+    return { ...answer, says: [...answer.says, { text: noRedeliveryNote }] };
   }
 
   /** Parses a target. Returns undefined for all agents, and null for an unknown target. */
@@ -72,7 +75,9 @@ export class MessagingCommands {
       new Set(Array.from(agents, (each) => this.#mesh.sectorOf(each)));
     const respondingSectors = sectors(this.#mesh.picture.operation(`${outcome.result.operation}#0`)?.agents ?? []);
     const silent = [...sectors(this.#mesh.agentsOf(target))].filter((sector) => !respondingSectors.has(sector));
-    const named = silent.slice(0, SHOWN).join(', ') + (silent.length > SHOWN ? ` and ${silent.length - SHOWN} more` : '');
+    const named =
+      silent.slice(0, ITEMS_SHOWN_MAX).join(', ') +
+      (silent.length > ITEMS_SHOWN_MAX ? ` and ${silent.length - ITEMS_SHOWN_MAX} more` : '');
     return {
       ...answer,
       says: [...answer.says, { text: `no response from sector ${named}` }, stopped],
@@ -122,35 +127,35 @@ export class MessagingCommands {
     if (isCascade(strategy)) {
       if (this.#mesh.programs.includes(capability ?? '')) return rejectStrategyForPrograms(capability!);
       const outcome = await this.#mesh.everybody(text, operationOptions(request, where));
-      const says = cascadeLines(outcome.result, this.#hasWork ? 'completed it' : 'were ready', strategy);
-      const isIdle = !this.#hasWork && stoppedAfter(outcome.result, strategy) === null;
+      const says = cascadeLines(outcome.result, this.#runsUserModule ? 'completed it' : 'were ready', strategy);
+      const isIdle = !this.#runsUserModule && stoppedAfter(outcome.result, strategy) === null;
       return this.#reply(outcome, isIdle ? [...says, this.#idleReason] : says, request);
     }
     if (strategy === 'pipeline') return this.#pipeline(text, stages ?? [], operationOptions(request, where));
     if (capability !== undefined && (await this.#jobs.isForPeople(capability)))
       return this.#jobs.askPerson(text, capability, minutes);
-    const told = await this.#mesh.delegate(text, operationOptions(request, where));
-    if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
-    const [answer] = told.result.answers;
-    const agent = told.picture?.agents[0] ?? answer?.example; // `picture`, the operation's timing details, may no longer be kept
+    const delegated = await this.#mesh.delegate(text, operationOptions(request, where));
+    if (delegated.jobs.length > 0) return this.#jobs.startedJobs(delegated);
+    const [answer] = delegated.result.answers;
+    const agent = delegated.picture?.agents[0] ?? answer?.example; // `picture`, the operation's timing details, may no longer be kept
     const says: Line[] = [];
     if (agent !== undefined)
       says.push({
-        text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took the task after ${formatDuration(told.result.took_ms)}`,
+        text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took the task after ${formatDuration(delegated.result.took_ms)}`,
       });
-    const hasWork = this.#hasWork;
-    if (told.result.status === 'SUCCESS' && hasWork)
+    const hasWork = this.#runsUserModule;
+    if (delegated.result.status === 'SUCCESS' && hasWork)
       says.push({ text: answer?.answer || 'done, with no output', tone: 'strong' });
-    if (told.result.status === 'SUCCESS' && !hasWork)
+    if (delegated.result.status === 'SUCCESS' && !hasWork)
       says.push({
         text: `no work was done: this mesh has no program for ${capability ?? 'any capability'}`,
         tone: 'conflict',
       });
     const next =
-      hasWork || (agent === undefined && told.result.status === 'REFUSED')
+      hasWork || (agent === undefined && delegated.result.status === 'REFUSED')
         ? ''
         : `skein mesh up --agent '${capability ?? 'reasoning'}=./work.sh {task}'`;
-    return { ...operationReply(told, says), next };
+    return { ...operationReply(delegated, says), next };
   }
 
   /** Passes a task through one agent for each stage. `stages` lists the capability that each stage needs. */
@@ -166,7 +171,7 @@ export class MessagingCommands {
         'skein help delegate',
       );
     const missing = stages.filter((each) => !this.#mesh.programs.includes(each));
-    if (!this.#hasWork && missing.length > 0 && missing.length < stages.length)
+    if (!this.#runsUserModule && missing.length > 0 && missing.length < stages.length)
       return refused(
         `this mesh has no program for ${missing.join(' and ')}`,
         `skein mesh up --agent '${missing[0]}=./work.sh {task}'`,
@@ -181,12 +186,12 @@ export class MessagingCommands {
       return { text: `${stage + 1}  ${stages[stage]}: ${detail}`, tone: agent === undefined ? 'conflict' : 'dim' };
     });
     if (status === 'SUCCESS')
-      says.push(this.#hasWork ? { text: answers[0]?.answer || 'done, with no output', tone: 'strong' } : this.#idleReason);
+      says.push(this.#runsUserModule ? { text: answers[0]?.answer || 'done, with no output', tone: 'strong' } : this.#idleReason);
     return operationReply(outcome, says);
   }
 
   /** Whether the agents run a user's module. With `none` they do nothing, and with `pace` they only simulate a delay. */
-  get #hasWork(): boolean {
+  get #runsUserModule(): boolean {
     return this.#mesh.work !== 'none' && this.#mesh.work !== 'pace';
   }
 

@@ -1,7 +1,7 @@
 /** The mesh commands that summarize the recent past, from the ledger and the incident and conflict logs. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { INCIDENTS_MAX } from '../core/index.ts';
-import { behindLines, count, incidentLines, pluralize, SHOWN, formatClockTime } from '../format.ts';
+import { behindLines, count, incidentLines, pluralize, ITEMS_SHOWN_MAX, formatClockTime } from '../format.ts';
 import { MEASURE } from '../kpis.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { MeshCommandReply, Line } from './types.ts';
@@ -31,9 +31,9 @@ export async function recentActivity(mesh: LiveMesh, minutes: number): Promise<M
     ...[...Map.groupBy(operations, ({ operation }) => operationKind(operation)!)].map(([kind, all]) => ({
       text: `${pluralize(all.length, kind)}, ${count(all.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length)} successful`,
     })),
-    ...(incidents.length === 0 ? [] : incidentLines(incidents.slice(0, SHOWN))),
+    ...(incidents.length === 0 ? [] : incidentLines(incidents.slice(0, ITEMS_SHOWN_MAX))),
   ];
-  const more = incidents.length > SHOWN ? 'skein mesh incidents' : '';
+  const more = incidents.length > ITEMS_SHOWN_MAX ? 'skein mesh incidents' : '';
   return { ok: true, says, data: { since, operations, incidents, conflicts }, next: more };
 }
 
@@ -42,11 +42,11 @@ export function lastBroadcast(mesh: LiveMesh): MeshCommandReply {
   if (entry === undefined) return { ok: true, says: [{ text: 'no broadcast has been recorded', tone: 'dim' }], data: null };
   const { operation, at, status, invited, committed, missed } = entry;
   const text = mesh.picture.operation(operation)?.text ?? null;
-  const others = missed.length > SHOWN ? ` and ${count(missed.length - SHOWN)} more` : '';
+  const others = missed.length > ITEMS_SHOWN_MAX ? ` and ${count(missed.length - ITEMS_SHOWN_MAX)} more` : '';
   const says: Line[] = [
     { text: `broadcast${text === null ? '' : ` "${text}"`} at ${formatClockTime(at)}: ${status}`, tone: 'strong' },
     { text: `${count(committed)} of ${pluralize(invited, 'invited agent')} received it on time` },
-    ...(missed.length === 0 ? [] : [{ text: `late or silent: agent ${missed.slice(0, SHOWN).join(', ')}${others}` }]),
+    ...(missed.length === 0 ? [] : [{ text: `late or silent: agent ${missed.slice(0, ITEMS_SHOWN_MAX).join(', ')}${others}` }]),
     ...behindLines(mesh.behind),
   ];
   return { ok: true, says, data: { operation, text, at, status, invited, committed, missed, behind: mesh.behind } };

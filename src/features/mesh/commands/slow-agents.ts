@@ -1,6 +1,6 @@
 /** Mesh diagnostics: which agents are slow, and what busy agents are waiting for. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { pluralize, SHOWN } from '../format.ts';
+import { pluralize, ITEMS_SHOWN_MAX } from '../format.ts';
 import type { WorkInProgress } from '../io/index.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import { unknownTarget } from './replies.ts';
@@ -23,7 +23,7 @@ export async function slowestAgents(mesh: LiveMesh): Promise<Diagnosis> {
   const slow = sectors
     .flatMap((sector) => sector?.slowest ?? [])
     .toSorted((a, b) => b.impedanceMs - a.impedanceMs)
-    .slice(0, SHOWN);
+    .slice(0, ITEMS_SHOWN_MAX);
   const says = slow.map(({ agent, impedanceMs }) => ({
     text: `agent ${agent} (class ${mesh.classOf(agent)}) needs ${formatDuration(impedanceMs)} to be ready`,
   }));
@@ -61,11 +61,11 @@ async function diagnoseWait(
   { agent, waitingOn }: WorkInProgress,
   all: readonly WorkInProgress[],
 ): Promise<string> {
-  const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
+  const othersWaiting = all.filter((each) => each.waitingOn === waitingOn).length - 1;
   // By default, `waitingOn` is a description that starts with "its". Any other text is a cause that the user's agent code has
   // named itself.
   if (!waitingOn.startsWith('its '))
-    return `${waitingOn} (${alike > 0 ? `${pluralize(alike, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
+    return `${waitingOn} (${othersWaiting > 0 ? `${pluralize(othersWaiting, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
   const row = await mesh.agent(agent);
   if (row !== null && row.wakeLateMs > BUSY_MS)
     return `its host is overloaded: timers fire ${formatDuration(row.wakeLateMs)} late`;

@@ -24,7 +24,7 @@ import {
   panel,
   refused,
   resolveCommand,
-  SHOWN,
+  ITEMS_SHOWN_MAX,
   formatClockTime,
   trendLines,
   urgentLine,
@@ -37,11 +37,11 @@ import { countLost } from './replies.ts';
 
 const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
 /** The text of the operations that only measure latency. */
-const MEASURED = 'measure';
+const MEASUREMENT_TEXT = 'measure';
 /** How long after an operation's target time its last commit reports have arrived. */
 const SETTLED_MS = 300;
 /** An agent is slow if its impedance exceeds the mesh's mean both by this factor and by `SLOW_MS`. */
-const SLOW_TIMES = 2;
+const SLOW_FACTOR = 2;
 const SLOW_MS = 200; // smaller increases are normal on a busy machine
 const TREND_MINUTES = 60;
 const DAY_MINUTES = 1_440;
@@ -49,16 +49,16 @@ const DAY_MS = DAY_MINUTES * 60_000;
 
 export class StatusCommands {
   readonly #mesh: LiveMesh;
-  readonly #sentences: Conversation;
+  readonly #conversation: Conversation;
 
-  constructor(mesh: LiveMesh, sentences: Conversation) {
+  constructor(mesh: LiveMesh, conversation: Conversation) {
     this.#mesh = mesh;
-    this.#sentences = sentences;
+    this.#conversation = conversation;
   }
 
   async status(): Promise<MeshCommandReply> {
     const status = await this.#mesh.status();
-    this.#sentences.about(['mesh']);
+    this.#conversation.about(['mesh']);
     const { alerts, context } = this.#mesh;
     const asked = await this.#openQuestions();
     const says = [
@@ -79,10 +79,10 @@ export class StatusCommands {
     const { members, meanImpedanceMs, quarantined, breaker, slowest } = sector;
     const lost = countLost(this.#mesh, this.#mesh.agentsOf(target));
     const active = members - lost - quarantined;
-    const { meanImpedanceMs: usual, frozen } = await this.#mesh.status();
+    const { meanImpedanceMs: meshMeanMs, frozen } = await this.#mesh.status();
     const isFrozen = frozen.includes('mesh') || frozen.includes(target);
-    const slow = slowest.filter(({ impedanceMs }) => impedanceMs > Math.max(SLOW_TIMES * usual, usual + SLOW_MS));
-    this.#sentences.about(
+    const slow = slowest.filter(({ impedanceMs }) => impedanceMs > Math.max(SLOW_FACTOR * meshMeanMs, meshMeanMs + SLOW_MS));
+    this.#conversation.about(
       [target],
       slow.map(({ agent }) => agent),
     );
@@ -93,7 +93,7 @@ export class StatusCommands {
         ? []
         : [
             {
-              text: `mean impedance (time to be ready) ${formatDuration(meanImpedanceMs)}; mesh average ${formatDuration(usual)}`,
+              text: `mean impedance (time to be ready) ${formatDuration(meanImpedanceMs)}; mesh average ${formatDuration(meshMeanMs)}`,
               tone: 'dim',
             } as const,
           ]),
@@ -101,19 +101,21 @@ export class StatusCommands {
       ...(quarantined > 0 ? [{ text: `${pluralize(quarantined, 'agent')} quarantined`, tone: 'conflict' } as const] : []),
       ...(breaker !== 'closed' ? [{ text: `circuit breaker: ${breaker}`, tone: 'alarm' } as const] : []),
       ...open
-        .slice(0, SHOWN)
+        .slice(0, ITEMS_SHOWN_MAX)
         .map(({ cluster, breaker: state }) => ({ text: `cluster ${cluster}: circuit breaker ${state}`, tone: 'alarm' }) as const),
-      ...sector.urgent.slice(0, SHOWN).map(urgentLine),
+      ...sector.urgent.slice(0, ITEMS_SHOWN_MAX).map(urgentLine),
       ...trendLines((await this.#mesh.history(number, TREND_MINUTES)) ?? [], Date.now(), active / members),
     ];
     let next = '';
     if (lost > 0 || open.length > 0) {
       says.push({ text: `${pluralize(lost, 'agent')} offline; heal restarts agents and closes circuit breakers` });
-      says.push(this.#sentences.suggestHeal(target));
+      says.push(this.#conversation.suggestHeal(target));
       next = `skein heal ${target}`;
     } else if (slow.length > 0) {
-      const named = slow.slice(0, SHOWN).map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
-      says.push({ text: `slow: ${named.join(', ')}` }, this.#sentences.suggestRouteAround(slow.map(({ agent }) => agent)));
+      const named = slow
+        .slice(0, ITEMS_SHOWN_MAX)
+        .map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
+      says.push({ text: `slow: ${named.join(', ')}` }, this.#conversation.suggestRouteAround(slow.map(({ agent }) => agent)));
     } else if (isFrozen) next = `skein mesh thaw ${target}`;
     else says.push({ text: 'no problems found', tone: 'dim' });
     return { ok: true, says, data: sector, next };
@@ -126,7 +128,7 @@ export class StatusCommands {
       ({ cluster }) => cluster === firstAgent?.cluster,
     );
     if (firstAgent === null || found === undefined) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
-    this.#sentences.about([target]);
+    this.#conversation.about([target]);
     const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
     const says: Line[] = [
       {
@@ -150,7 +152,7 @@ export class StatusCommands {
   async agent(target: string): Promise<MeshCommandReply> {
     const agent = await this.#mesh.agent(Number(target.slice('agent/'.length)));
     if (agent === null) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
-    this.#sentences.about([target]);
+    this.#conversation.about([target]);
     return { ok: true, says: agentLines(agent), data: agent };
   }
 
@@ -205,7 +207,7 @@ export class StatusCommands {
    */
   #lastOperation(): OperationPicture | null {
     const isShown = ({ text, target, operation }: OperationPicture): boolean =>
-      text !== MEASURED && !operation.startsWith('catch-up') && target < Date.now() - SETTLED_MS;
+      text !== MEASUREMENT_TEXT && !operation.startsWith('catch-up') && target < Date.now() - SETTLED_MS;
     return this.#mesh.picture.operations.find(isShown) ?? null;
   }
 
@@ -266,31 +268,31 @@ export class StatusCommands {
     const status = await this.#mesh.status();
     const incidents = await this.#mesh.incidents(INCIDENTS_MAX);
     const now = Date.now();
-    const day = incidents.filter(({ at }) => now - at < DAY_MS);
-    const isTruncated = day.length === INCIDENTS_MAX;
-    const isolated = day.filter(({ isolates }) => isolates).length;
+    const recentIncidents = incidents.filter(({ at }) => now - at < DAY_MS);
+    const isTruncated = recentIncidents.length === INCIDENTS_MAX;
+    const isolated = recentIncidents.filter(({ isolates }) => isolates).length;
     const open = await this.#mesh.conflicts({ open: true, limit: 200 });
     const calibration = await this.#mesh.calibration();
     const { lost, backedUpAt: backup } = await this.#mesh.service();
     const kpis = await this.#mesh.kpis();
     const says: Line[] = [
       { text: `daily check of ${pluralize(status.agents, 'agent')}, mode ${status.mode}`, tone: 'strong' },
-      check(
+      checklistLine(
         status.openSectors.length + status.openClusters + isolated === 0,
         `${pluralize(status.openSectors.length, 'sector')} and ${pluralize(status.openClusters, 'cluster')} with an open circuit breaker; breakers opened ${isolated} times in 24 h`,
       ),
-      check(
-        day.length === 0,
-        `${pluralize(day.length, 'incident')} ${isTruncated ? `since ${formatClockTime(day.at(-1)!.at)}` : 'in 24 h'}${day.length > 0 ? `: ${incidentText(day)}` : ''}`,
+      checklistLine(
+        recentIncidents.length === 0,
+        `${pluralize(recentIncidents.length, 'incident')} ${isTruncated ? `since ${formatClockTime(recentIncidents.at(-1)!.at)}` : 'in 24 h'}${recentIncidents.length > 0 ? `: ${incidentText(recentIncidents)}` : ''}`,
       ),
-      check(
+      checklistLine(
         status.offline + status.quarantined === 0,
         `${pluralize(status.offline, 'agent')} offline, ${count(status.quarantined)} quarantined; ${count(lost)} lost in 24 h`,
       ),
-      check(status.anomalies === 0, `${pluralize(status.anomalies, 'agent')} with more than twice the normal latency`),
-      check(status.unstable === 0, `${pluralize(status.unstable, 'agent')} with unpredictable latency`),
+      checklistLine(status.anomalies === 0, `${pluralize(status.anomalies, 'agent')} with more than twice the normal latency`),
+      checklistLine(status.unstable === 0, `${pluralize(status.unstable, 'agent')} with unpredictable latency`),
       await this.#drift(),
-      check(
+      checklistLine(
         status.escalated === null,
         `${pluralize(open.open, 'open conflict')}, ${count(status.escalated?.count ?? 0)} of them critical or overdue; ${count(status.conflictsHour)} in the last hour`,
       ),
@@ -300,36 +302,46 @@ export class StatusCommands {
         .map(({ name, label = name, value, target, met }) => {
           // The prediction figures are reset when the process restarts. The other figures are stored.
           const since = name.startsWith('predictions') && met !== null ? ' since start-up' : '';
-          return check(met !== false, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
+          return checklistLine(met !== false, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
         }),
-      check(
+      checklistLine(
         backup !== null && now - backup < DAY_MS,
         backup === null ? 'no backup yet: skein mesh backup FILE' : `last backup ${formatDuration(now - backup)} ago`,
       ),
     ];
-    return { ok: true, says, data: { status, incidents: day, openConflicts: open.conflicts, calibration, backedUpAt: backup } };
+    return {
+      ok: true,
+      says,
+      data: { status, incidents: recentIncidents, openConflicts: open.conflicts, calibration, backedUpAt: backup },
+    };
   }
 
   /**
    * Returns the checklist line for the sector whose impedance grew most in the last day, or since start-up if that is shorter.
    */
   async #drift(): Promise<Line> {
-    let [worst, grown] = ['', 1];
+    let [worst, worstRatio] = ['', 1];
     for (const sector of this.#mesh.sectors.keys()) {
       // oxlint-disable-next-line no-await-in-loop -- an in-process query
       const samples = (await this.#mesh.history(sector, DAY_MINUTES)) ?? [];
       const [first, last] = [samples[0], samples.at(-1)];
       if (first === undefined || last === undefined || last.impedanceMs - first.impedanceMs < SLOW_MS) continue;
-      const times = last.impedanceMs / Math.max(1, first.impedanceMs);
-      if (times > grown)
-        [worst, grown] = [`sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`, times];
+      const ratio = last.impedanceMs / Math.max(1, first.impedanceMs);
+      if (ratio > worstRatio)
+        [worst, worstRatio] = [
+          `sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`,
+          ratio,
+        ];
     }
     const upMs = Date.now() - this.#mesh.startedAt;
     const since = upMs < DAY_MS ? `since start-up ${formatDuration(upMs)} ago` : 'in 24 h';
-    return check(worst === '', worst === '' ? `no sector got slower ${since}` : `latency rose ${since}, most in ${worst}`);
+    return checklistLine(
+      worst === '',
+      worst === '' ? `no sector got slower ${since}` : `latency rose ${since}, most in ${worst}`,
+    );
   }
 }
 
-function check(good: boolean, text: string): Line {
+function checklistLine(good: boolean, text: string): Line {
   return good ? { text: `ok    ${text}`, tone: 'dim' } : { text: `warn  ${text}`, tone: 'strong' };
 }

@@ -21,7 +21,7 @@ export interface Accuracy {
 }
 
 export const NEAR_MS = 50;
-const NEAR_KEPT = 100_000;
+const NEAR_SAMPLES_MAX = 100_000;
 const COLD_COUNTS = 10;
 const COLD_SHARE = 0.95;
 /** The minimum sample size. With fewer, single agents would dominate a metric. */
@@ -41,7 +41,7 @@ function add(count: Count, held: boolean): void {
 export class AccuracyCounts {
   readonly #near: Count = { held: 0, of: 0 };
   /** The predictions for new agents, indexed by the number of earlier observations of the agent. */
-  readonly #cold: readonly Count[] = Array.from({ length: COLD_COUNTS }, () => ({ held: 0, of: 0 }));
+  readonly #byObservationCount: readonly Count[] = Array.from({ length: COLD_COUNTS }, () => ({ held: 0, of: 0 }));
   /** The current round. `tau` sums the planned probabilities in thousandths, which gives the expected number of ready agents. */
   readonly #round = { held: 0, of: 0, tau: 0 };
   #rounds = 0;
@@ -54,7 +54,7 @@ export class AccuracyCounts {
   recordPrecision(wasNear: boolean): void {
     const near = this.#near;
     add(near, wasNear);
-    if (near.of < NEAR_KEPT) return;
+    if (near.of < NEAR_SAMPLES_MAX) return;
     // Halve the counts, so that recent samples weigh more.
     near.of /= 2;
     near.held /= 2;
@@ -65,7 +65,7 @@ export class AccuracyCounts {
    * probability of being ready, in thousandths.
    */
   recordPrediction(seen: number, tau: number, wasReady: boolean): void {
-    const [cold, round] = [this.#cold[seen], this.#round];
+    const [cold, round] = [this.#byObservationCount[seen], this.#round];
     if (cold !== undefined) add(cold, wasReady);
     if (seen < SETTLED_AFTER) return; // skip a new agent, whose misses do not indicate a change in latency
     add(round, wasReady);
@@ -78,11 +78,11 @@ export class AccuracyCounts {
    */
   endOperation(agents: number): void {
     const { held, of, tau: thousandths } = this.#round;
-    const tau = thousandths / 1_000;
+    const expectedReady = thousandths / 1_000;
     if (of < SAMPLES_MIN || of < agents / 2) return;
     // Allow three standard deviations of binomial noise.
-    const noise = 3 * Math.sqrt((tau / of) * (1 - tau / of) * of);
-    const isMissed = held < tau - 0.01 * of - noise;
+    const noise = 3 * Math.sqrt((expectedReady / of) * (1 - expectedReady / of) * of);
+    const isMissed = held < expectedReady - 0.01 * of - noise;
     this.#missedRounds = isMissed ? this.#missedRounds + 1 : 0;
     this.#longestMissedRun = Math.max(this.#longestMissedRun, this.#missedRounds);
     this.#rounds += 1;
@@ -91,11 +91,11 @@ export class AccuracyCounts {
 
   read(): Accuracy {
     // Find the smallest number of earlier observations from which on 95 % of the predictions held.
-    let coldStart = this.#cold.findLastIndex(({ of }) => of >= SAMPLES_MIN) + 1;
+    let coldStart = this.#byObservationCount.findLastIndex(({ of }) => of >= SAMPLES_MIN) + 1;
     const isKnown = coldStart > 0;
     for (let from = coldStart - 1, held = 0, of = 0; from >= 0; from--) {
-      held += this.#cold[from]!.held;
-      of += this.#cold[from]!.of;
+      held += this.#byObservationCount[from]!.held;
+      of += this.#byObservationCount[from]!.of;
       if (held >= COLD_SHARE * of) coldStart = from;
     }
     return {

@@ -201,7 +201,7 @@ export class AgentActor implements Actor {
         const key = owner * 1_048_576 + agent;
         const known = running.seats.get(key);
         if (known !== undefined) {
-          this.#echo(running, key, known, hostPart(coordinator), now);
+          this.#addEcho(running, key, known, hostPart(coordinator), now);
           continue;
         }
         const work: SimulatedWork = { forwardUs: 0, waitUs: 0, serviceUs: 0, backUs: 0, gateUs: 0, conflict: null, answer: null };
@@ -249,7 +249,7 @@ export class AgentActor implements Actor {
   }
 
   /** Handles an instruction that arrived from both coordinators of a cluster. The agent acts once and reports to both. */
-  #echo(running: ActiveOperation, key: number, participant: Participant, coordinator: string, now: Millis): void {
+  #addEcho(running: ActiveOperation, key: number, participant: Participant, coordinator: string, now: Millis): void {
     if (participant.coordinator === coordinator || running.echoes.has(key)) return;
     const echo: Participant = { ...participant, coordinator, isEcho: true };
     running.echoes.set(key, echo);
@@ -295,9 +295,9 @@ export class AgentActor implements Actor {
   #recount({ operation, owners }: mesh.Recount, source: string, now: Millis, out: Effects): void {
     const running = this.#operations.get(operation);
     if (running !== undefined && !running.hasCommitted) return;
-    const [asked, idle, asker] = [new Set(owners), new Set(owners), hostPart(source)];
+    const [asked, emptySlots, asker] = [new Set(owners), new Set(owners), hostPart(source)];
     for (const participant of running === undefined ? [] : [...running.seats.values(), ...running.echoes.values()]) {
-      if (!participant.isDown) idle.delete(participant.owner);
+      if (!participant.isDown) emptySlots.delete(participant.owner);
       if (
         !asked.has(participant.owner) ||
         participant.coordinator !== asker ||
@@ -307,8 +307,8 @@ export class AgentActor implements Actor {
         continue;
       if (participant.readyAt <= now) running!.commits.add(now, participant);
     }
-    if (idle.size > 0) {
-      const data: mesh.Committed = { operation, epoch: 0, agents: [], off_us: [], nothing: [...idle] };
+    if (emptySlots.size > 0) {
+      const data: mesh.Committed = { operation, epoch: 0, agents: [], off_us: [], nothing: [...emptySlots] };
       out.send({ contract: mesh.CommittedEvent, data, audience: asker, subject: operation, priority: 2 });
     }
     this.#step(operation, now, out);
@@ -333,13 +333,14 @@ export class AgentActor implements Actor {
   }
 
   #sendCommitted({ order, epoch, target }: ActiveOperation, seats: readonly Participant[], out: Effects): void {
-    const off = ({ work, readyAt }: Participant): number => Math.round(Math.max(work.gateUs, (readyAt - target) * 1_000));
+    const commitOffsetUs = ({ work, readyAt }: Participant): number =>
+      Math.round(Math.max(work.gateUs, (readyAt - target) * 1_000));
     const data: mesh.Committed = {
       operation: order.operation,
       epoch,
       agents: seats.map(({ agent }) => agent),
       ...standsForField(seats),
-      off_us: seats.map(off),
+      off_us: seats.map(commitOffsetUs),
     };
     out.send({ contract: mesh.CommittedEvent, data, audience: seats[0]!.coordinator, subject: order.operation, priority: 2 });
   }

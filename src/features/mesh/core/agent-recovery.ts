@@ -78,11 +78,11 @@ export class AgentRecovery {
         );
       }
     recovery.storeCounts(out);
-    const spread = recovery.detectCascade(now);
-    if (spread !== null) {
-      this.#region.breakers.trip('sector', spread.sector, now);
-      const done = `sector isolated: failures per 5 s rose (${spread.failures.join(', ')})`;
-      const [where, agents] = [`sector/${spread.sector}`, spread.failures.at(-1)!];
+    const cascade = recovery.detectCascade(now);
+    if (cascade !== null) {
+      this.#region.breakers.trip('sector', cascade.sector, now);
+      const done = `sector isolated: failures per 5 s rose (${cascade.failures.join(', ')})`;
+      const [where, agents] = [`sector/${cascade.sector}`, cascade.failures.at(-1)!];
       this.#region.reportIncident({ failure: 'CASCADE_FAILURE', where, agents, done, isolates: true }, now, out);
     }
     if (recovery.open > 0 || this.#region.outages.open.length > 0) this.#hosts.checkOutages(now, out);
@@ -118,8 +118,8 @@ export class AgentRecovery {
       if (state < OFFLINE) {
         if (recovery.open > 0) recovery.markRecovered(agent, now);
         if (isUnstable(registry, agent)) progress.unstable += 1;
-        const above = registry.impedanceMs[agent]! - registry.usualMs[agent]!;
-        if (above < SPIKE_MS || classOf[agent] === HUMAN || above <= registry.usualMs[agent]!) continue;
+        const excessMs = registry.impedanceMs[agent]! - registry.usualMs[agent]!;
+        if (excessMs < SPIKE_MS || classOf[agent] === HUMAN || excessMs <= registry.usualMs[agent]!) continue;
         progress.anomalies += 1;
         if (!detectAnomalies(this.#region.estimator, agent).includes('spike')) continue;
         const cluster = clusterOf[agent]!;
@@ -127,14 +127,14 @@ export class AgentRecovery {
       } else if (state === OFFLINE && !recovery.isOpen(agent)) {
         const cluster = clusterOf[agent]!;
         const { heardAt, endedAt } = this.#hosts.views[this.#region.places.hostOf(cluster)]!;
-        const isTalking = now - heardAt < 2 * BEAT_MS;
+        const isHostAlive = now - heardAt < 2 * BEAT_MS;
         // An agent that has never reported to this coordinator counts as lost only if its host is sending heartbeats and the
         // agent has had time to start.
-        if (!this.#region.hasReported(agent) && (!isTalking || this.#region.isNew(agent, now))) continue;
+        if (!this.#region.hasReported(agent) && (!isHostAlive || this.#region.isNew(agent, now))) continue;
         const sector = sectorOf[cluster]!;
         recovery.markLost(agent, sector, now);
         // Do not count the agents of a silent or recently crashed host, because the host's own incident covers them.
-        if (isTalking && now - endedAt > LOST_MS) progress.gone.set(sector, (progress.gone.get(sector) ?? 0) + 1);
+        if (isHostAlive && now - endedAt > LOST_MS) progress.gone.set(sector, (progress.gone.get(sector) ?? 0) + 1);
       }
     }
     return until === this.#region.agents.length;
@@ -145,7 +145,7 @@ export class AgentRecovery {
    * incident for the busy machine instead.
    */
   #reportSpikes(slow: ReadonlyMap<number, number>, now: number, out: Effects): void {
-    const isCalm = (cluster: number): boolean => !this.#hosts.isBusy(this.#region.places.hostOf(cluster), now);
+    const hasIdleHost = (cluster: number): boolean => !this.#hosts.isBusy(this.#region.places.hostOf(cluster), now);
     const spiking = [...slow].filter(([, count]) => count >= SPIKING_MIN);
     const fresh = spiking.filter(([cluster]) => !this.#spiking.has(cluster));
     const wasBusy = this.#spiking.size > SPIKES_AT_ONCE;
@@ -157,7 +157,7 @@ export class AgentRecovery {
       if (!wasBusy) this.#region.reportIncident({ failure, where: 'mesh', agents, done, escalated: false, times: 1 }, now, out);
     } else
       for (const [cluster, agents] of fresh)
-        if (isCalm(cluster))
+        if (hasIdleHost(cluster))
           this.#region.reportIncident(
             { failure, where: `cluster/${cluster}`, agents, done: 'several agents of the cluster are slow; routing around them' },
             now,
@@ -172,9 +172,9 @@ export class AgentRecovery {
   #reportBreakers(now: number, out: Effects): void {
     const opened = [...new Set(this.#opened.splice(0))]; // a breaker may open twice between scans
     const { sectorOf } = this.#region.places.topology;
-    const isOwn = (where: string): boolean =>
+    const needsOwnReport = (where: string): boolean =>
       where.startsWith('sector') || !opened.includes(`sector/${sectorOf[Number(where.slice('cluster/'.length))]}`);
-    const reported = opened.filter(isOwn);
+    const reported = opened.filter(needsOwnReport);
     if (reported.length === 0) return;
     const agents = reported.reduce((sum, where) => sum + this.#agentsIn(where), 0);
     const done = `agents send heartbeats but no answers: no new work for 30 s in ${reported.slice(0, 5).join(', ')}${reported.length > 5 ? ' and more' : ''}`;

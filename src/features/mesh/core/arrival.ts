@@ -183,22 +183,22 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   }
 
   // Choose T.
-  let at: number;
-  if (typeof target === 'number') at = target;
+  let targetTime: number;
+  if (typeof target === 'number') targetTime = target;
   else {
     const sketch = leadSketch();
     for (let slot = 0; slot < slots; slot++)
       if (state[invited[slot]!]! < OFFLINE || (standby[slot] ?? -1) !== -1) sketch.add(Math.ceil(chainMs[slot]!));
-    at = Math.ceil(now + treeMs + feasibleMs(sketch, target.share)! * SKETCH_ERROR);
-    if (at - now > HORIZON_MS) return { ok: false, reason: 'target-too-far', horizonMs: HORIZON_MS };
+    targetTime = Math.ceil(now + treeMs + feasibleMs(sketch, target.share)! * SKETCH_ERROR);
+    if (targetTime - now > HORIZON_MS) return { ok: false, reason: 'target-too-far', horizonMs: HORIZON_MS };
   }
 
   // Decide each slot's fate and send time.
   const fate = new Uint8Array(slots);
   const sendInMs = new Float32Array(slots);
   const counts = new Int32Array(4);
-  const untilT = at - now;
-  const parks = Uint8Array.from(policy, (each) => (each === 'park' ? 1 : 0));
+  const untilT = targetTime - now;
+  const sendsAtOnce = Uint8Array.from(policy, (each) => (each === 'park' ? 1 : 0));
   for (let slot = 0; slot < slots; slot++) {
     const agent = invited[slot]!;
     const isDown = state[agent]! >= OFFLINE;
@@ -214,7 +214,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     }
     const canHedge = hasStandby && slotFate === SEND;
     let send = treeMs;
-    if (!isLate && parks[classOf[agent]!] === 0) send = Math.max(treeMs, untilT - (canHedge ? chainMs[slot]! : lead));
+    if (!isLate && sendsAtOnce[classOf[agent]!] === 0) send = Math.max(treeMs, untilT - (canHedge ? chainMs[slot]! : lead));
     sendInMs[slot] = send;
     // Hedge only if there is time to wait for the first agent and then run the standby.
     if (canHedge && treeMs + chainMs[slot]! <= untilT) hedgeInMs[slot] = untilT - standbyMs[slot]!;
@@ -224,10 +224,13 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     for (let slot = 0; slot < slots; slot++) if (fate[slot] === LATE_JOIN) sketch.add(Math.ceil(leadMs[slot]!));
     const earliest = Math.ceil(now + treeMs + feasibleMs(sketch, 0.95)! * SKETCH_ERROR);
     // The plan is still usable if agents that are instructed at once can commit within the window after T.
-    if (earliest > at + windowMs) return { ok: false, reason: 'target-too-soon', earliest, share: 0.95 };
+    if (earliest > targetTime + windowMs) return { ok: false, reason: 'target-too-soon', earliest, share: 0.95 };
   }
   const order = sortSlotsByTime(sendInMs, Math.max(untilT, treeMs));
-  return { ok: true, plan: { now, target: at, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts } };
+  return {
+    ok: true,
+    plan: { now, target: targetTime, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts },
+  };
 }
 
 /** Returns the slot's commit time. That is T, except for a late joiner, which commits when it can and counts as not ready. */
@@ -283,17 +286,17 @@ function marksFor(agents: number): Uint8Array {
  */
 function assignStandbys(standby: Int32Array, invited: Uint32Array, { registry }: Estimator): void {
   const { state, topology } = registry;
-  const taken = marksFor(registry.size); // the number of slots that each agent covers
-  const isFree = (agent: number): boolean => taken[agent] === 0 && state[agent] === ACTIVE;
-  const hasCapacity = (agent: number): boolean => taken[agent]! < STANDBY_FOR_MAX && state[agent] === ACTIVE;
+  const coveredSlots = marksFor(registry.size); // the number of slots that each agent covers
+  const isFree = (agent: number): boolean => coveredSlots[agent] === 0 && state[agent] === ACTIVE;
+  const hasCapacity = (agent: number): boolean => coveredSlots[agent]! < STANDBY_FOR_MAX && state[agent] === ACTIVE;
   for (let slot = 0; slot < invited.length; slot++) {
     let other = topology.standbyOf(invited[slot]!, isFree);
     if (other === -1) other = topology.standbyOf(invited[slot]!, hasCapacity);
     if (other === -1) continue;
-    taken[other]! += 1;
+    coveredSlots[other]! += 1;
     standby[slot] = other;
   }
-  for (const agent of standby) if (agent !== -1) taken[agent] = 0;
+  for (const agent of standby) if (agent !== -1) coveredSlots[agent] = 0;
 }
 
 /**

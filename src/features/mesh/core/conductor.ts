@@ -51,7 +51,7 @@ const LATENESS_MS_MAX = 2_000;
  * Without a deadline from the caller, T may be at least this far ahead, even if the phase's timeout is shorter. The phases of the
  * `wave` strategy have timeouts of 1 or 2 s, which a busy machine cannot meet.
  */
-const LEVEL_MS_MAX = 5_000;
+const TARGET_DELAY_CAP_MS_MIN = 5_000;
 /** The factor by which `#lateMs` decays at each timer. */
 const LATENESS_DECAY = 0.8;
 /**
@@ -261,13 +261,13 @@ export class Conductor {
     const mode = this.#view.mode();
     const { scatterMax } = RESTRICTIONS[mode];
     const isLarge = estimateAgentCount(expired.begin.where ?? {}, expired.begin, this.#view.places) > scatterMax;
-    const urgent = isLarge
+    const priorityAdvice = isLarge
       ? `address at most ${scatterMax} agents with a higher priority (--to sector/3 --priority 2)`
       : 'raise the priority (--priority 2)';
     const why =
       mode === 'FULL'
         ? `${this.#runs.size} operations are already running; try again later`
-        : `the operation could not start in mode ${mode}: run \`skein heal\`, or ${urgent}`;
+        : `the operation could not start in mode ${mode}: run \`skein heal\`, or ${priorityAdvice}`;
     this.#refuse(expired.begin, expired.asker, why, out);
   }
 
@@ -339,8 +339,8 @@ export class Conductor {
         // If this timer was late, the last tallies may still be in the inbox. Wait once more before declaring too few commits.
         if (current.isExcused || now >= until) return this.#endPhase(run, current, now, out);
         current.isExcused = true;
-        const patience = Math.max(now - current.due, 2 * this.#view.places.treeMs);
-        this.#wake(run, current, now + Math.min(patience, LATENESS_MS_MAX), out);
+        const waitMs = Math.max(now - current.due, 2 * this.#view.places.treeMs);
+        this.#wake(run, current, now + Math.min(waitMs, LATENESS_MS_MAX), out);
       }
     }
   }
@@ -408,13 +408,19 @@ export class Conductor {
         : rule.where;
     const { weight = 0, tokens = 0 } = begin;
     const hasNoDeadline = begin.target === undefined && begin.timeout_ms === undefined;
-    const most = hasNoDeadline ? Math.max(timeoutMs, LEVEL_MS_MAX) + this.#planningMs(rule.where, begin) : timeoutMs;
+    const maxDelayMs = hasNoDeadline
+      ? Math.max(timeoutMs, TARGET_DELAY_CAP_MS_MIN) + this.#planningMs(rule.where, begin)
+      : timeoutMs;
     const { timing, hedge } = begin;
     // T is the caller's choice or a prediction. With `at-once` it marks the start, and with `decided-open` it is this deadline.
     const deadline = now + rule.timeoutMs + 2 * this.#decisionLead(rule);
     const target =
       begin.target ??
-      (timing === undefined ? this.#chooseTarget(rule, begin, now, most - windowMs) : timing === 'at-once' ? now : deadline);
+      (timing === undefined
+        ? this.#chooseTarget(rule, begin, now, maxDelayMs - windowMs)
+        : timing === 'at-once'
+          ? now
+          : deadline);
     const id = `${begin.operation}#${phases.length}`;
     const payload = carried === null ? begin.payload : { ...(begin.payload as object), before: carried };
     const order: mesh.Instruct = {
@@ -469,8 +475,9 @@ export class Conductor {
       return this.#wake(run, current, Math.max(now + 1, current.due - DECIDE_WITHIN_MS), out);
     }
     // A coordinator that has sent no tally by then is presumed lost. If T is closer than that, there is no time to fail over.
-    const patience = Math.max(4 * treeMs, Math.min((target - now) / 3, FIRST_TALLY_MS_MAX)) + this.#planningMs(where, begin);
-    this.#wake(run, current, Math.min(now + Math.floor(patience), this.#decideAt(current)), out);
+    const firstTallyWaitMs =
+      Math.max(4 * treeMs, Math.min((target - now) / 3, FIRST_TALLY_MS_MAX)) + this.#planningMs(where, begin);
+    this.#wake(run, current, Math.min(now + Math.floor(firstTallyWaitMs), this.#decideAt(current)), out);
   }
 
   /**
@@ -480,11 +487,12 @@ export class Conductor {
   #sampleSizes({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
     const { sample } = where;
     if (sample === undefined) return new Map(alive.map((region) => [region, null]));
-    const concerned = this.#targetedRegions(where, alive);
+    const targetedRegions = this.#targetedRegions(where, alive);
     const best = needs?.[0] === undefined ? -1 : this.#view.best(needs[0].capability);
-    if (sample === 1) return new Map([[concerned.includes(best) ? best : concerned[0]!, 1]]);
-    const count = (i: number): number => Math.floor(sample / concerned.length) + (i < sample % concerned.length ? 1 : 0);
-    return new Map(concerned.flatMap((region, i) => (count(i) === 0 ? [] : [[region, count(i)] as const])));
+    if (sample === 1) return new Map([[targetedRegions.includes(best) ? best : targetedRegions[0]!, 1]]);
+    const count = (i: number): number =>
+      Math.floor(sample / targetedRegions.length) + (i < sample % targetedRegions.length ? 1 : 0);
+    return new Map(targetedRegions.flatMap((region, i) => (count(i) === 0 ? [] : [[region, count(i)] as const])));
   }
 
   /** Returns the live coordinators that have a targeted agent, or all of them if none does. */
@@ -493,8 +501,8 @@ export class Conductor {
     const { clusterOf, sectorOf } = places.topology;
     const targetSectors =
       sectors ?? [...clusters, ...agents.map((agent) => clusterOf[agent]!)].map((cluster) => sectorOf[cluster]!);
-    const concerned = alive.filter((region) => targetSectors.some((sector) => places.regionOf(sector) === region));
-    return concerned.length === 0 ? alive : concerned;
+    const targetedRegions = alive.filter((region) => targetSectors.some((sector) => places.regionOf(sector) === region));
+    return targetedRegions.length === 0 ? alive : targetedRegions;
   }
 
   #instruct(regions: readonly number[], order: mesh.Instruct, now: Millis, out: Effects): void {
@@ -518,7 +526,7 @@ export class Conductor {
    * Returns the earliest T that the required share of agents can meet, including the time to decide. The last argument limits how
    * far ahead T may be. A share above 99 % also needs time for standbys, the agents that fill in for those that do not reply.
    */
-  #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, most: Millis): Millis {
+  #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, maxDelayMs: Millis): Millis {
     const { where } = rule;
     const isWideWindow = rule.windowMs >= WIDE_WINDOW_MS; // agents that are ready after T count too
     const share = (begin.share ?? (isWideWindow ? WIDE_WINDOW_SHARE : rule.minimum)) / 1_000;
@@ -532,7 +540,7 @@ export class Conductor {
     const { treeMs } = this.#view.places;
     const needed =
       this.#planningMs(where, begin) + 3 * treeMs + 2 * this.#lateMs + DECIDE_EARLY + lead * (share > 0.99 ? 2.3 : 1.05);
-    return now + Math.ceil(Math.min(needed, Math.max(most, 2 * treeMs)));
+    return now + Math.ceil(Math.min(needed, Math.max(maxDelayMs, 2 * treeMs)));
   }
 
   #planningMs(where: mesh.Where, begin: mesh.Begin): Millis {
@@ -620,29 +628,30 @@ export class Conductor {
   /** Advances an operation that has a `timing`. Called after each tally and when its timer fires. */
   #advanceTimed(run: Run, current: PhaseState, now: Millis, out: Effects): void {
     const sum = sumTallies(current);
-    const isCounted = [...current.asked.keys()].every((region) => hasTally(current, region));
+    const hasAllTallies = [...current.asked.keys()].every((region) => hasTally(current, region));
     const needed = quorumCount(current.rule, sum.invited);
-    if (current.stage === 'vote') return this.#vote(run, current, isCounted ? sum : null, now, out);
+    if (current.stage === 'vote') return this.#vote(run, current, hasAllTallies ? sum : null, now, out);
     const { timing, grace_ms: grace, verb } = run.begin;
     if (timing !== 'at-once') {
-      const isReported = isCounted && sum.unheard === 0;
+      const isReported = hasAllTallies && sum.unheard === 0;
       return isReported || now >= current.due
         ? this.#endPhase(run, current, now, out)
         : this.#wake(run, current, current.due, out);
     }
     // The rest handles `at-once`. First count the agents whose call may still return.
-    const open = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
+    const unfinished = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
     // Once the quorum has committed, the slower agents get only the grace period. A grace of 0 means to stop at once.
-    if (isCounted && grace !== undefined && sum.committed >= needed)
+    if (hasAllTallies && grace !== undefined && sum.committed >= needed)
       current.due = Math.min(current.due, grace === 0 ? now : now + Math.max(grace, now - current.began));
     // A question (`observe`) without a grace period also stops as soon as its quorum is out of reach.
-    const isHopeless = grace === 0 && verb === 'observe' && sum.committed + open < needed;
-    if (now < current.due && !(isCounted && (open <= 0 || isHopeless))) return this.#wake(run, current, current.due, out);
+    const isQuorumUnreachable = grace === 0 && verb === 'observe' && sum.committed + unfinished < needed;
+    if (now < current.due && !(hasAllTallies && (unfinished <= 0 || isQuorumUnreachable)))
+      return this.#wake(run, current, current.due, out);
     const quorum = finalQuorum(current);
     // A mesh-wide broadcast (`sync`) is aborted if so many agents rejected it that the quorum is impossible.
     if (verb === 'sync' && quorum.decision !== 'PROCEED' && sum.conflict > sum.invited - needed) current.aborted = quorum.reason;
     // Abort the unfinished calls of a question or of an aborted broadcast. Other work continues until its deadline.
-    if (open > 0 && (verb === 'observe' || current.aborted !== '')) this.#broadcastDecision(current, 'ABORT', now, out);
+    if (unfinished > 0 && (verb === 'observe' || current.aborted !== '')) this.#broadcastDecision(current, 'ABORT', now, out);
     current.forecast = sum.committed;
     this.#endPhase(run, current, now, out);
   }
@@ -651,16 +660,16 @@ export class Conductor {
   #vote(run: Run, current: PhaseState, sum: TallySum | null, now: Millis, out: Effects): void {
     const { invited = 0, ready = 0, transit = 0 } = sum ?? {};
     const needed = quorumCount(current.rule, invited);
-    const isOpen = run.begin.timing === 'decided-open';
+    const choosesTarget = run.begin.timing === 'decided-open';
     const hasQuorum = ready >= needed;
-    if (hasQuorum && isOpen) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
+    if (hasQuorum && choosesTarget) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
     // With a quorum, decide at the time computed here. Without one, abort now if it is out of reach, or else wait until `due`.
-    const early = isOpen ? (transit === 0 ? now : current.due) : current.due - DECIDE_WITHIN_MS;
-    const decideAt = hasQuorum ? early : sum !== null && ready + transit < needed ? now : current.due;
+    const commitDecisionAt = choosesTarget ? (transit === 0 ? now : current.due) : current.due - DECIDE_WITHIN_MS;
+    const decideAt = hasQuorum ? commitDecisionAt : sum !== null && ready + transit < needed ? now : current.due;
     if (now < decideAt) return this.#wake(run, current, decideAt, out);
-    if (hasQuorum && isOpen) current.target = Math.min(current.target, now + this.#decisionLead(current.rule));
+    if (hasQuorum && choosesTarget) current.target = Math.min(current.target, now + this.#decisionLead(current.rule));
     if (!hasQuorum) current.aborted = `${ready} of ${invited} agents were prepared, but the quorum is ${needed}`;
-    if (!hasQuorum && isOpen) current.target = now;
+    if (!hasQuorum && choosesTarget) current.target = now;
     current.forecast = hasQuorum ? ready : 0;
     current.stage = 'await';
     current.due = (hasQuorum ? current.target : now) + REPORT_MS;
@@ -824,14 +833,14 @@ const WIDE_WINDOW_SHARE = 900;
 /** Returns the phases of an operation's strategy: which agents each invites, and what its failure means. */
 export function resolveStrategy(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
   const { where = {}, needs, minimum, timeout_ms: timeout, window_ms: window } = begin;
-  const phase = (name: string, more: mesh.Where, least: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
+  const phase = (name: string, more: mesh.Where, defaultMinimum: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
     name,
     where: {
       ...where,
       ...more,
     },
     needs,
-    minimum: minimum ?? least,
+    minimum: minimum ?? defaultMinimum,
     quorum: begin.quorum,
     windowMs: window ?? windowMs,
     // The default timeout grows by as much as the caller widened the window, so that the time available before T stays the same.
@@ -862,7 +871,7 @@ export function resolveStrategy(begin: Pick<mesh.Begin, 'strategy'> & Partial<me
         ['A', 900],
         ['E', 850],
       ] as const;
-      const phases = order.map(([each, least]) => phase(`class ${each}`, { classes: [each] }, least, 5_000));
+      const phases = order.map(([each, defaultMinimum]) => phase(`class ${each}`, { classes: [each] }, defaultMinimum, 5_000));
       return { phases, failsAs: phases.map(() => null), endsAs: 'COMPLETE' };
     }
     case 'direct': {
@@ -974,23 +983,23 @@ function sumTallies({ tallies }: PhaseState): TallySum {
   const whys = new Set<string>();
   const answers: mesh.Tally['answers'] & {} = [];
   /** By region: the totals of the substitutes, the other coordinators that took over its clusters. */
-  const others = new Map<number, { invited: number; reached: number }>();
+  const substituteTotals = new Map<number, { invited: number; reached: number }>();
   const reachedBy = ({ ready, committed }: mesh.Tally): number => ready + committed;
   for (const tally of tallies.values()) {
     if (tally.by === tally.coordinator) continue;
-    const { invited, reached } = others.get(tally.coordinator) ?? { invited: 0, reached: 0 };
-    others.set(tally.coordinator, { invited: invited + tally.invited, reached: reached + reachedBy(tally) });
+    const { invited, reached } = substituteTotals.get(tally.coordinator) ?? { invited: 0, reached: 0 };
+    substituteTotals.set(tally.coordinator, { invited: invited + tally.invited, reached: reached + reachedBy(tally) });
   }
   for (const tally of tallies.values()) {
     // If a coordinator that was presumed lost reports after all, use its own tally unless its substitutes reached more agents.
     const own = tallies.get(`${tally.coordinator}/${tally.coordinator}`);
-    const { invited, reached } = others.get(tally.coordinator) ?? { invited: 0, reached: 0 };
-    const isOwn = own !== undefined && reachedBy(own) >= reached;
-    if (isOwn !== (tally === own)) {
+    const { invited, reached } = substituteTotals.get(tally.coordinator) ?? { invited: 0, reached: 0 };
+    const usesOwnTally = own !== undefined && reachedBy(own) >= reached;
+    if (usesOwnTally !== (tally === own)) {
       // This tally is not used. Agents that only the region's own coordinator invited still count, as in transit.
-      const left = tally === own ? Math.max(0, own.invited - invited) : 0;
-      sum.invited += left;
-      sum.transit += left;
+      const uncovered = tally === own ? Math.max(0, own.invited - invited) : 0;
+      sum.invited += uncovered;
+      sum.transit += uncovered;
       continue;
     }
     for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += tally[key];
@@ -1030,10 +1039,10 @@ function failureAdvice(
   }
   if (order.window_ms >= WIDE_WINDOW_MS && transit + late > abstained)
     return 'an agent is still working on it (see `skein top`); a retry would run it twice';
-  const most = Math.max(late, abstained, conflict, transit, unheard, outside);
-  if (outside > 0 && outside === most)
+  const largestCount = Math.max(late, abstained, conflict, transit, unheard, outside);
+  if (outside > 0 && outside === largestCount)
     return `${outside} of ${invited} agents committed more than ${order.window_ms} ms from the target time; the machine may be busy, so retry or use a larger window`;
-  if (unheard > 0 && unheard === most)
+  if (unheard > 0 && unheard === largestCount)
     return `${unheard} of ${invited} agents were ready but did not report within ${rule.timeoutMs} ms; they have probably committed, so check before you retry`;
   switch (decision) {
     case 'PROCEED':

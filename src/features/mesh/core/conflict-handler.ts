@@ -20,7 +20,7 @@ import type { Restores } from './restores.ts';
 import type { HostLiveness } from './host-liveness.ts';
 
 /** How long a reported context is left alone before it is compared, because the agent may still be loading a broadcast. */
-const DIFFERS_MS = 10_000;
+const CONTEXT_GRACE_MS = 10_000;
 
 /** The most common context (`value`) among the running members of a cluster: `count` out of `of` members have it. */
 interface Majority {
@@ -35,7 +35,7 @@ export class ConflictHandler {
   readonly #restores: Restores;
   readonly #capabilities: Capabilities;
   /** By agent: when it reported a context that has not been compared with its peers' yet. */
-  readonly #differsSince = new Map<number, number>();
+  readonly #contextReportedAt = new Map<number, number>();
   /** Conflicts past their deadline that were already handled. */
   readonly #overdue = new Set<string>();
 
@@ -50,11 +50,11 @@ export class ConflictHandler {
   watchContext(agent: number, context: number, now: number): void {
     if (context === 0) return;
     this.#region.registry.context[agent] = context;
-    if (this.#region.owns(agent)) this.#differsSince.set(agent, now);
+    if (this.#region.owns(agent)) this.#contextReportedAt.set(agent, now);
   }
 
   stopWatching(agent: number): void {
-    this.#differsSince.delete(agent);
+    this.#contextReportedAt.delete(agent);
   }
 
   /** Resolves the context conflicts of an agent that was reloaded. */
@@ -127,7 +127,7 @@ export class ConflictHandler {
             out,
           );
       } else if (type === 'DATA_CONTRADICTION') this.#weighContradiction(conflict, now, out);
-      else if (type === 'CONTEXT_DIVERGENCE' && this.#agrees(agent, cluster))
+      else if (type === 'CONTEXT_DIVERGENCE' && this.#hasMajorityContext(agent, cluster))
         this.settle(conflict, STRATEGY[type], 'its context converged with its peers', now, out);
       if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id))
         continue;
@@ -172,15 +172,15 @@ export class ConflictHandler {
   /** Finds agents whose context keeps differing from that of their cluster. */
   #checkContexts(now: number, out: Effects): void {
     // Cached per cluster, because after a broadcast all its members are checked at once.
-    const known = new Map<number, Majority>();
-    for (const [agent, since] of this.#differsSince) {
+    const majorityByCluster = new Map<number, Majority>();
+    for (const [agent, since] of this.#contextReportedAt) {
       // An agent with queued work may be about to receive what it missed.
-      if (now - since < DIFFERS_MS || this.#region.registry.queueDepth[agent]! > 0) continue;
-      this.#differsSince.delete(agent);
+      if (now - since < CONTEXT_GRACE_MS || this.#region.registry.queueDepth[agent]! > 0) continue;
+      this.#contextReportedAt.delete(agent);
       const cluster = this.#region.places.topology.clusterOf[agent]!;
       if (this.#region.registry.state[agent]! >= OFFLINE) continue;
-      const majority = known.get(cluster) ?? this.#majority(cluster);
-      known.set(cluster, majority);
+      const majority = majorityByCluster.get(cluster) ?? this.#majority(cluster);
+      majorityByCluster.set(cluster, majority);
       if (this.#region.registry.context[agent] === majority.value || this.#openContextConflicts(agent).length > 0) continue;
       if (majority.count * 2 <= majority.of) continue; // no majority
       const [expected, received] = [String(majority.value), String(this.#region.registry.context[agent])];
@@ -203,7 +203,7 @@ export class ConflictHandler {
     return { ...mostCommonValue(peers.map((each) => this.#region.registry.context[each]!)), of: peers.length };
   }
 
-  #agrees(agent: number, cluster: number): boolean {
+  #hasMajorityContext(agent: number, cluster: number): boolean {
     return this.#region.registry.context[agent] === this.#majority(cluster).value;
   }
 

@@ -39,8 +39,8 @@ export const STRATEGY: Readonly<Record<ConflictType, string>> = {
  * A conflict's `extent` is the number of steps by which a context diverged, or the number of agents that a contradiction affects.
  * Above these limits, the conflict gets a higher priority.
  */
-const DEEP = 10;
-const MANY = 100;
+const DIVERGENCE_STEPS_LIMIT = 10;
+const CONTRADICTED_AGENTS_LIMIT = 100;
 /** The time allowed for a resolution, by priority: no deadline, 1 h, 10 min, 1 min, immediately. */
 const RESOLVE_WITHIN: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
 const CRITICAL = 4;
@@ -50,9 +50,9 @@ const PAGE_MAX = 200;
 export function conflictPriority(type: ConflictType, extent: number): number {
   switch (type) {
     case 'CONTEXT_DIVERGENCE':
-      return extent > DEEP ? 3 : 2;
+      return extent > DIVERGENCE_STEPS_LIMIT ? 3 : 2;
     case 'DATA_CONTRADICTION':
-      return extent > MANY ? 3 : 2;
+      return extent > CONTRADICTED_AGENTS_LIMIT ? 3 : 2;
     case 'CAPABILITY_MISMATCH':
       return 1;
     case 'TEMPORAL_PARADOX':
@@ -143,7 +143,7 @@ export class ConflictLog {
 
   /** Returns the number of conflicts that were recorded at or after this time. */
   since(at: Millis): number {
-    return this.#records.length - this.#firstFrom(at);
+    return this.#records.length - this.#firstIndexSince(at);
   }
 
   query({ since = 0, until = Infinity, agent, type, open, limit = 50, before }: ConflictQuery): ConflictPage {
@@ -170,7 +170,7 @@ export class ConflictLog {
     this.#open.delete(settled.id);
   }
 
-  #firstFrom(at: Millis): number {
+  #firstIndexSince(at: Millis): number {
     let [low, high] = [0, this.#records.length];
     while (low < high) {
       const middle = (low + high) >> 1;

@@ -40,7 +40,7 @@ import { OperatorActions } from './operator-actions.ts';
 
 /** The interval between reports to the root. It leaves time for transport, so that the root's data is at most a second old. */
 const REPORT_MS = 900;
-const SECTORS_MS = 9_000; // how often a report includes each sector's latency distribution; 9 s, so that one goes out every 10 s
+const SECTOR_DETAIL_INTERVAL_MS = 9_000; // how often a report includes each sector's latency distribution; 9 s, so that one goes out every 10 s
 /** The number of agents whose impedance is recomputed in one actor input, which takes about 0.1 ms of CPU. */
 const REFRESH_AGENTS = 4_096;
 const REFRESH_TAU = 0.97; // the latency quantile used as the impedance; operations use the same by default
@@ -84,15 +84,15 @@ export class Coordinator implements DispatchContext {
   readonly #operator: OperatorActions;
   readonly #isFrozen: (target: string) => boolean;
   readonly #suspicions = new Suspicions();
-  #samples = 0;
-  #refreshed = 0;
+  #sampleCount = 0;
+  #nextToRefresh = 0;
   /**
    * The survey in progress: a pass over all agents that summarizes their latencies for the next report. `surveyed` is the last
    * complete survey.
    */
   #survey: Survey | null = null;
   surveyed: Survey | null = null;
-  #sectorsAt = -Infinity;
+  #sectorDetailSentAt = -Infinity;
   #sequence = 0;
 
   constructor(places: MeshPlacement, me: number, isFrozen: (target: string) => boolean, plan: typeof planArrival = planArrival) {
@@ -146,7 +146,7 @@ export class Coordinator implements DispatchContext {
   start(now: number, out: Effects): void {
     this.#hosts.start(now);
     this.#region.expectFrom(0, now);
-    this.#samples = Math.floor(now / BEAT_MS) % 1_000_000; // so that a restart does not sample the same agents again
+    this.#sampleCount = Math.floor(now / BEAT_MS) % 1_000_000; // so that a restart does not sample the same agents again
     out.timer('beat', now);
     out.timer('look', now + 250);
     out.timer('report', now + 500);
@@ -169,10 +169,10 @@ export class Coordinator implements DispatchContext {
 
   /** Recomputes the impedance of the next batch of agents. The timer is paced to cover the region once per heartbeat interval. */
   #refresh(now: number, out: Effects): void {
-    const from = this.#refreshed;
+    const from = this.#nextToRefresh;
     const part = this.#region.agents.subarray(from, from + REFRESH_AGENTS);
     this.estimator.refresh(now, REFRESH_TAU, part);
-    this.#refreshed = from + part.length >= this.#region.agents.length ? 0 : from + part.length;
+    this.#nextToRefresh = from + part.length >= this.#region.agents.length ? 0 : from + part.length;
     const rounds = Math.max(1, Math.ceil(this.#region.agents.length / REFRESH_AGENTS));
     out.timer('refresh', now + Math.max(10, Math.floor(BEAT_MS / rounds)));
   }
@@ -180,8 +180,8 @@ export class Coordinator implements DispatchContext {
   // ---- operations ---------------------------------------------------------------------------------------------------
 
   instruct(order: mesh.Instruct, source: string, now: number, out: Effects): void {
-    const { operation, stands_in_for: other } = order;
-    const key = other === undefined ? operation : `${operation}>${other}`;
+    const { operation, stands_in_for: replacedCoordinator } = order;
+    const key = replacedCoordinator === undefined ? operation : `${operation}>${replacedCoordinator}`;
     if (!this.#dispatches.has(key)) this.#dispatches.set(key, new Dispatch(order, hostPart(source), this, now));
     this.#step(key, now, out);
   }
@@ -275,15 +275,15 @@ export class Coordinator implements DispatchContext {
    * contradicted their peers. Each suspect is followed by some peers of its cluster, for comparison.
    */
   nextSample(): { readonly from: number; readonly again: readonly (readonly number[])[] } {
-    this.#samples += 1;
+    this.#sampleCount += 1;
     const { topology } = this.places;
     const isUp = (agent: number): boolean => this.registry.state[agent]! < OFFLINE;
     const again = this.#suspicions.agents.map((agent) => {
       const others = topology.members(topology.clusterOf[agent]!).filter((each) => each !== agent && isUp(each));
       // Rotate the peers, because one of them may be faulty too.
-      return [agent, ...others.map((_, i) => others[(i + this.#samples * PEERS_MIN) % others.length]!).slice(0, PEERS_MIN)];
+      return [agent, ...others.map((_, i) => others[(i + this.#sampleCount * PEERS_MIN) % others.length]!).slice(0, PEERS_MIN)];
     });
-    return { from: (this.#samples * GOLDEN) % 1, again };
+    return { from: (this.#sampleCount * GOLDEN) % 1, again };
   }
 
   /** Quarantines agents that repeatedly contradict their peers. */
@@ -334,7 +334,7 @@ export class Coordinator implements DispatchContext {
 
   /** Handles the heartbeat that a standalone agent sends every 5 s. A host sends `hostState` for all of its agents instead. */
   heartbeat({ agent_id: id, timestamp, impedance }: mesh.Heartbeat, source: string, now: number): void {
-    const agent = this.#sender(id, source);
+    const agent = this.#verifiedSender(id, source);
     if (agent === null) return;
     this.registry.recordHeartbeat(agent, Math.min(timestamp, now), impedance.current_queue_depth);
     this.#conflicts.watchContext(agent, Number.parseInt(impedance.current_context_hash.slice(0, 8), 16), now);
@@ -342,7 +342,7 @@ export class Coordinator implements DispatchContext {
 
   /** Counts an acknowledgement towards the agent's reliability. Its state is 1 for ready, -1 for a conflict, or 0 for pending. */
   acknowledged({ agent_id: id, trinary_state: state }: mesh.Acknowledge, source: string, now: number): void {
-    const agent = this.#sender(id, source);
+    const agent = this.#verifiedSender(id, source);
     if (agent !== null && state !== 0) this.registry.record(agent, now, state === 1);
   }
 
@@ -350,7 +350,7 @@ export class Coordinator implements DispatchContext {
    * Returns the agent number in an id such as `agent:mesh/812`. Returns null if the agent is not in this region, or if the
    * message's `source` is neither that agent nor its host.
    */
-  #sender(id: string, source: string): number | null {
+  #verifiedSender(id: string, source: string): number | null {
     const agent = Number(id.slice(id.lastIndexOf('/') + 1));
     if (!Number.isInteger(agent) || agent < 0 || agent >= this.registry.size || !this.#region.owns(agent)) return null;
     const { layout, topology } = this.places;
@@ -362,13 +362,13 @@ export class Coordinator implements DispatchContext {
 
   /** Advances the survey by one batch of agents. Once the survey is complete, sends the region's report to the root. */
   #report(now: number, out: Effects): void {
-    const withSectors = now - this.#sectorsAt >= SECTORS_MS;
+    const withSectors = now - this.#sectorDetailSentAt >= SECTOR_DETAIL_INTERVAL_MS;
     this.#survey ??= new Survey(this.places, this.registry, this.breakers, this.#region.agents, withSectors ? this.me : null);
     if (!this.#survey.walk(now)) return out.timer('report', now + 1);
     out.timer('report', now + REPORT_MS);
     const survey = (this.surveyed = this.#survey);
     this.#survey = null;
-    if (survey.sectorLeads !== null) this.#sectorsAt = now;
+    if (survey.sectorLeads !== null) this.#sectorDetailSentAt = now;
     const { sectors, ...columns } = this.health();
     const impedance = sectors.map((sector) => Math.round(survey.meanImpedanceMs(sector)));
     const escalated = this.escalated(now);

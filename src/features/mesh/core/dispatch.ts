@@ -171,13 +171,13 @@ export class Dispatch {
   readonly #units: readonly number[];
   /** The latency quantile used as the lead, by class. */
   readonly #tau: readonly number[];
-  readonly #permille: readonly number[];
+  readonly #tauPermille: readonly number[];
   readonly #slices: Slice[] = [];
   readonly #sliceBySector = new Map<number, Slice>();
   /** By agent: its slot in its slice plus one, or 0 if it is not invited. */
   readonly #slotByAgent: Int32Array;
   /** The sectors that remain to be planned. `#planAt` is when the next slice is due. */
-  readonly #todo: number[] = [];
+  readonly #unplannedSectors: number[] = [];
   #planAt: number;
   readonly #sliceMs: number;
   /**
@@ -191,7 +191,7 @@ export class Dispatch {
   /** The number of agents that take no part because they are frozen or halted. */
   #frozen = 0;
   /** The number of agents whose hosts report that they are not working on the operation. */
-  #gone = 0;
+  #lostAgents = 0;
   /** Why agents could not be selected or planned, for the user; '' if there was no problem. */
   #why = '';
   #sequence = 0;
@@ -220,7 +220,7 @@ export class Dispatch {
   #isLearning = false;
   #recounts = 0;
   /** The index of the next slice to check in the recount in progress, or 0 if there is no recount. */
-  #recounting = 0;
+  #nextRecountSlice = 0;
   #hasAllReports = false;
   #recountedAt = 0;
   /** When the next step is due. `#lateMs` accumulates how late the steps ran. */
@@ -235,24 +235,26 @@ export class Dispatch {
   #sendAt: (agent: number) => number = () => 0;
   #hasHedged = false;
 
-  constructor(order: mesh.Instruct, conductor: string, field: DispatchContext, now: number) {
+  constructor(order: mesh.Instruct, conductor: string, context: DispatchContext, now: number) {
     this.order = order;
     this.#conductor = conductor;
-    this.#context = field;
+    this.#context = context;
     this.#units = payloadUnits(order);
     this.#tau = HOLD_COST.map((hold) => tauFor(order.tau / 1_000, hold));
-    this.#permille = this.#tau.map((tau) => Math.round(1_000 * tau));
+    this.#tauPermille = this.#tau.map((tau) => Math.round(1_000 * tau));
     this.#began = this.#planAt = now;
     this.#target = order.target;
     this.#epoch = order.epoch;
-    this.#region = order.stands_in_for ?? field.me;
+    this.#region = order.stands_in_for ?? context.me;
     this.#select(now);
-    const { topology } = field.places;
+    const { topology } = context.places;
     this.#slotByAgent = new Int32Array(topology.agents);
     const wanted = order.where.sectors === undefined ? null : new Set(order.where.sectors);
     for (let sector = 0; sector < topology.shape.sectors; sector++)
-      if (field.places.regionOf(sector) === this.#region && (wanted === null || wanted.has(sector))) this.#todo.push(sector);
-    const slices = (this.#todo.length * topology.shape.clustersPerSector * topology.shape.agentsPerCluster) / SLICE_AGENTS;
+      if (context.places.regionOf(sector) === this.#region && (wanted === null || wanted.has(sector)))
+        this.#unplannedSectors.push(sector);
+    const slices =
+      (this.#unplannedSectors.length * topology.shape.clustersPerSector * topology.shape.agentsPerCluster) / SLICE_AGENTS;
     this.#sliceMs = Math.min(SLICE_MS, SLICES_MS_MAX / slices);
     this.#outcomes = isTwoPhase(order) ? new OutcomeCounts() : null;
     if (this.#outcomes !== null) this.#timePrepares(now);
@@ -268,7 +270,7 @@ export class Dispatch {
     let readyBy = this.#target - decisionMs(treeMs) - PREPARED_EARLY_MS;
     if (this.order.timing === 'decided-open') {
       const classes = this.#classMask();
-      const leads = this.#todo
+      const leads = this.#unplannedSectors
         .flatMap((sector) => topology.clustersOf(sector).flatMap((cluster) => topology.members(cluster)))
         .filter((agent) => classes[topology.classOf[agent]!] === 1 && this.#selected?.[agent] !== 0)
         .map((agent) => predictedLead(agent) ?? 0)
@@ -294,20 +296,20 @@ export class Dispatch {
   /** Plans, recounts, sends and tallies as due. Once no more reports are expected, it learns from them and finishes. */
   #step(now: number, out: Effects): number | null {
     if (this.isPlanning && now >= this.#planAt) this.#plan(now);
-    if (this.#recounting > 0 || (now >= this.#recountAt && this.#mayRecount)) this.#recount(now, out);
+    if (this.#nextRecountSlice > 0 || (now >= this.#recountAt && this.#mayRecount)) this.#recount(now, out);
     const isReportingOver =
       now >= this.#reportsDueAt + LINGER_MS && (now >= this.#target + REPORT_WAIT_MS || this.#outstandingReports === 0);
-    const isOver = this.#isLearning || (this.#recounting === 0 && (isReportingOver || this.#isComplete));
+    const isOver = this.#isLearning || (this.#nextRecountSlice === 0 && (isReportingOver || this.#isComplete));
     if (!isOver && !this.#isAborted && this.#decision !== 'ABORT') this.#send(now, out);
     if (this.isPlanning) return Math.max(now, Math.ceil(this.#planAt));
-    if (this.#dirty && !this.#isLearning && (isOver || now - this.#talliedAt >= TALLY_EVERY)) this.#tally(now, out);
+    if (this.#dirty && !this.#isLearning && (isOver || now - this.#talliedAt >= TALLY_EVERY)) this.#sendTally(now, out);
     if (isOver || this.#isAborted) {
       this.#isLearning = true;
       if (this.#context.isPlanning() || this.#learn(now, out)) return now + 1; // learning is not urgent, so it yields to planning
       this.#context.accuracy.endOperation(this.#context.estimator.registry.everybody.length);
       return null;
     }
-    if (this.#recounting > 0) return now;
+    if (this.#nextRecountSlice > 0) return now;
     let next = this.#mayRecount ? this.#recountAt : this.#reportsDueAt + LINGER_MS;
     if (next <= now && !this.#mayRecount) next = now + REPORT_CHECK_MS;
     if (this.#dirty) next = Math.min(next, this.#talliedAt + TALLY_EVERY);
@@ -318,7 +320,7 @@ export class Dispatch {
 
   /** Whether some sectors remain to be planned. */
   get isPlanning(): boolean {
-    return this.#todo.length > 0;
+    return this.#unplannedSectors.length > 0;
   }
 
   /** Whether the caller waits for the agents' work to finish, rather than for an exact instant. */
@@ -346,8 +348,8 @@ export class Dispatch {
   /** When the last commit report for the current T should have arrived. */
   get #reportsDueAt(): number {
     if (this.#outcomes !== null) return this.#target + this.order.window_ms + REPORT_MS;
-    const again = this.#recounts * (2 * this.#reverseMs + 2 * TALLY_EVERY);
-    return Math.ceil(this.#target + this.order.window_ms + 1.5 * this.#reverseMs + TALLY_EVERY + this.#lateMs + again);
+    const recountMs = this.#recounts * (2 * this.#reverseMs + 2 * TALLY_EVERY);
+    return Math.ceil(this.#target + this.order.window_ms + 1.5 * this.#reverseMs + TALLY_EVERY + this.#lateMs + recountMs);
   }
 
   /**
@@ -376,16 +378,16 @@ export class Dispatch {
    * request.
    */
   #recount(now: number, out: Effects): void {
-    if (this.#recounting === 0) [this.#hasAllReports, this.#recountedAt] = [true, now]; // until a missing slot is found
-    const isShort = ({ operation: { counts, plan } }: Slice): boolean => counts.committed < plan.invited.length;
-    const at = this.#slices.findIndex((slice, i) => i >= this.#recounting && isShort(slice));
-    this.#recounting = at + 1;
+    if (this.#nextRecountSlice === 0) [this.#hasAllReports, this.#recountedAt] = [true, now]; // until a missing slot is found
+    const hasMissingCommits = ({ operation: { counts, plan } }: Slice): boolean => counts.committed < plan.invited.length;
+    const at = this.#slices.findIndex((slice, i) => i >= this.#nextRecountSlice && hasMissingCommits(slice));
+    this.#nextRecountSlice = at + 1;
     if (at === -1) return;
     const { operation } = this.#slices[at]!;
     const { invited } = operation.plan;
-    const missing = this.#byHost(); // a standby is on the same host as its slot's owner
+    const missing = this.#emptyListPerHost(); // a standby is on the same host as its slot's owner
     for (let slot = 0; slot < invited.length; slot++)
-      if (this.#outcomes?.pending.has(invited[slot]!) ?? operation.isMissing(slot)) this.#add(missing, invited[slot]!);
+      if (this.#outcomes?.pending.has(invited[slot]!) ?? operation.isMissing(slot)) this.#addToHost(missing, invited[slot]!);
     if (this.#hasAllReports && missing.some((owners) => owners.length > 0)) {
       this.#hasAllReports = false;
       if (!this.#waitsForCompletion) this.#recounts += 1;
@@ -415,7 +417,7 @@ export class Dispatch {
 
   #decide(decision: 'COMMIT' | 'ABORT', at: number): void {
     [this.#decision, this.#target, this.#dirty] = [decision, at, true];
-    if (decision === 'ABORT') this.#todo.splice(0);
+    if (decision === 'ABORT') this.#unplannedSectors.splice(0);
     for (const { operation } of this.#slices) operation.target = at;
   }
 
@@ -458,7 +460,7 @@ export class Dispatch {
       const isFirst = !operation.isReady(slot);
       if (!operation.prepared(slot, agent, this.#isModule ? 0 : boundMs)) continue; // a module's threads share the local clock
       this.#dirty = true;
-      if (data.answers !== undefined && isFirst) this.#answer(agent, data.answers[i] ?? '');
+      if (data.answers !== undefined && isFirst) this.#recordAnswer(agent, data.answers[i] ?? '');
       if (agent === operation.plan.invited[slot] && slice.total[slot] === 0) {
         const forward = data.forward_us[i]! / 1_000;
         const [wait, service] = [data.wait_us[i]! / 1_000, data.service_us[i]! / 1_000];
@@ -490,8 +492,8 @@ export class Dispatch {
       if (slot === -1) continue;
       const slice = this.#sliceFor(owner);
       const at = this.#target + data.off_us[i]! / 1_000;
-      const counted = slice.operation.committed(slot, agent, at, boundMs, data.epoch);
-      if (counted !== 'already-committed') this.#dirty = true; // commits outside the window are reported too
+      const commitResult = slice.operation.committed(slot, agent, at, boundMs, data.epoch);
+      if (commitResult !== 'already-committed') this.#dirty = true; // commits outside the window are reported too
       this.#outcomes?.record(agent, 'committed');
     }
     for (const outcome of ['aborted', 'missed', 'failed'] as const)
@@ -499,7 +501,7 @@ export class Dispatch {
         if (this.#outcomes?.record(agent, outcome) !== true) continue;
         this.#dirty = true;
         if (!this.#sliceFor(agent).operation.isReady(this.#slotFor(agent))) this.#context.prepareTimes.forget(agent);
-        if (this.#decision === null || this.#context.isStopped(agent)) this.#stop(agent);
+        if (this.#decision === null || this.#context.isStopped(agent)) this.#markStopped(agent);
       }
     // A host aborts a module's calls at the deadline. Slots that it reports as `nothing` after that do not indicate lost agents.
     const deadline = this.#target + this.order.window_ms + (this.order.timing === undefined ? OVERTIME_MS : 0);
@@ -507,17 +509,17 @@ export class Dispatch {
     // A host thread that ended after T may have committed without reporting it.
     const isUnknown = this.#decision === 'COMMIT' && now >= this.#target && this.#context.endedSince(host, this.#began);
     for (const owner of data.nothing ?? [])
-      if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#stop(owner);
+      if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#markStopped(owner);
   }
 
   /** Marks an agent as one from which no further report will come. */
-  #stop(agent: number): void {
+  #markStopped(agent: number): void {
     const slot = this.#slotFor(agent);
     this.#dirty ||= this.#outcomes !== null;
     if (slot === -1 || !this.#sliceFor(agent).operation.isMissing(slot)) return;
     this.#sliceFor(agent).operation.stop(slot);
     if (this.#context.isStopped(agent)) this.#frozen += 1;
-    else this.#gone += 1;
+    else this.#lostAgents += 1;
     this.#dirty = true;
   }
 
@@ -540,17 +542,17 @@ export class Dispatch {
     };
     let chosen: readonly number[];
     if (needs !== undefined) {
-      const terms = needs.map(({ capability, level = 1 }) => ({ capability, level }));
-      const capable = registry.capable(terms);
+      const requirements = needs.map(({ capability, level = 1 }) => ({ capability, level }));
+      const capable = registry.capable(requirements);
       chosen = capable.filter(isTargeted);
-      if (capable.length === 0) this.#why = lackingText(registry.lacking(terms));
+      if (capable.length === 0) this.#why = lackingText(registry.lacking(requirements));
       else if (chosen.length === 0) this.#why = 'none of the named agents has the capability';
       if (sample !== undefined) {
         // Sample the best of the capable agents, lowest predicted latency first.
         const isRoutable = breakers.routable(now);
         const isWanted = (agent: number): boolean => isTargeted(agent) && isRoutable(agent);
         const route = (isGood: (agent: number) => boolean): readonly number[] => {
-          const routed = registry.route(terms, sample, { scoreMax: 1_000, isWanted: isGood });
+          const routed = registry.route(requirements, sample, { scoreMax: 1_000, isWanted: isGood });
           return routed.ok ? routed.agents : [];
         };
         // Spread concurrent tasks over different agents while idle ones remain.
@@ -604,13 +606,13 @@ export class Dispatch {
     const { registry } = this.#context.estimator;
     const isUp = (agent: number): boolean => registry.state[agent]! < OFFLINE && isTargeted(agent);
     const { from, again } = this.#context.nextSample();
-    const first = new Set<number>();
+    const rechecked = new Set<number>();
     for (const group of again)
-      if (first.size + group.length <= sample / 4 && group.every(isUp)) for (const agent of group) first.add(agent);
+      if (rechecked.size + group.length <= sample / 4 && group.every(isUp)) for (const agent of group) rechecked.add(agent);
     const up: number[] = [];
-    for (let agent = 0; agent < registry.size; agent++) if (isUp(agent) && !first.has(agent)) up.push(agent);
-    const count = Math.min(sample - first.size, up.length);
-    return [...first, ...Array.from({ length: count }, (_, i) => up[Math.floor(((i + from) * up.length) / count)]!)];
+    for (let agent = 0; agent < registry.size; agent++) if (isUp(agent) && !rechecked.has(agent)) up.push(agent);
+    const count = Math.min(sample - rechecked.size, up.length);
+    return [...rechecked, ...Array.from({ length: count }, (_, i) => up[Math.floor(((i + from) * up.length) / count)]!)];
   }
 
   #classMask(): Uint8Array {
@@ -629,8 +631,8 @@ export class Dispatch {
     const classes = this.#classMask();
     const sectors: number[] = [];
     const invited: number[] = [];
-    while (this.#todo.length > 0 && invited.length < SLICE_AGENTS - 30 * topology.shape.clustersPerSector) {
-      const sector = this.#todo.shift()!;
+    while (this.#unplannedSectors.length > 0 && invited.length < SLICE_AGENTS - 30 * topology.shape.clustersPerSector) {
+      const sector = this.#unplannedSectors.shift()!;
       sectors.push(sector);
       for (const cluster of topology.clustersOf(sector)) {
         if (this.#region !== me && places.regionOf(topology.secondSectorOf[cluster]!) !== me) continue;
@@ -721,20 +723,20 @@ export class Dispatch {
 
   /** Sends the prepare messages that are due, to owners and to standbys. */
   #send(now: number, out: Effects): void {
-    const own = this.#byHost();
+    const ownersByHost = this.#emptyListPerHost();
     const standbySlots: { readonly slice: Slice; readonly slot: number }[] = [];
     for (const slice of this.#slices) {
       const { plan } = slice.operation;
       for (; nextSendTime(slice) <= now; slice.next++) {
         const slot = plan.order[slice.next]!;
         if (plan.fate[slot] === SUBSTITUTED) standbySlots.push({ slice, slot });
-        else this.#add(own, plan.invited[slot]!);
+        else this.#addToHost(ownersByHost, plan.invited[slot]!);
       }
       if (slice.operation.nextHedgeAt <= now)
         for (const slot of slice.operation.hedgesDue(now)) standbySlots.push({ slice, slot });
     }
     this.#hedgeSlowest(standbySlots);
-    for (const [host, agents] of own.entries()) if (agents.length > 0) this.#prepare(host, agents, null, now, out);
+    for (const [host, agents] of ownersByHost.entries()) if (agents.length > 0) this.#prepare(host, agents, null, now, out);
     if (standbySlots.length > 0) {
       this.#instructStandbys(standbySlots, now, out);
       this.#dirty = true;
@@ -772,22 +774,22 @@ export class Dispatch {
   }
 
   #instructStandbys(slots: readonly { readonly slice: Slice; readonly slot: number }[], now: number, out: Effects): void {
-    const agents = this.#byHost();
-    const owners = this.#byHost();
+    const agents = this.#emptyListPerHost();
+    const owners = this.#emptyListPerHost();
     for (const { slice, slot } of slots) {
       const { plan } = slice.operation;
-      const host = this.#add(agents, plan.standby[slot]!);
+      const host = this.#addToHost(agents, plan.standby[slot]!);
       owners[host]!.push(plan.invited[slot]!);
     }
     for (const [host, each] of agents.entries()) if (each.length > 0) this.#prepare(host, each, owners[host]!, now, out);
   }
 
-  #byHost(): number[][] {
+  #emptyListPerHost(): number[][] {
     return this.#context.places.layout.hosts.map(() => []);
   }
 
   /** Appends the agent to the list of its host, and returns the host's number. */
-  #add(byHost: number[][], agent: number): number {
+  #addToHost(byHost: number[][], agent: number): number {
     const { places } = this.#context;
     const host = places.hostOf(places.topology.clusterOf[agent]!);
     byHost[host]!.push(agent);
@@ -827,8 +829,8 @@ export class Dispatch {
 
   /** Cancels agents whose slot another agent fills. `stands_for` has the owner of each one's slot. */
   #standDown(losers: { readonly agents: readonly number[]; readonly stands_for: readonly number[] }, out: Effects): void {
-    const [agents, owners] = [this.#byHost(), this.#byHost()];
-    for (const [i, agent] of losers.agents.entries()) owners[this.#add(agents, agent)]!.push(losers.stands_for[i]!);
+    const [agents, owners] = [this.#emptyListPerHost(), this.#emptyListPerHost()];
+    for (const [i, agent] of losers.agents.entries()) owners[this.#addToHost(agents, agent)]!.push(losers.stands_for[i]!);
     const { operation } = this.order;
     for (const [host, each] of agents.entries()) {
       if (each.length === 0) continue;
@@ -847,7 +849,7 @@ export class Dispatch {
 
   // ---- counting and learning ----------------------------------------------------------------------------------------
 
-  #answer(agent: number, answer: string): void {
+  #recordAnswer(agent: number, answer: string): void {
     this.#answerByAgent.set(agent, answer);
     const known = this.#answers.get(answer);
     if (known !== undefined) known.count += 1;
@@ -855,7 +857,7 @@ export class Dispatch {
     else this.#answers.set(OTHERS, { count: (this.#answers.get(OTHERS)?.count ?? 0) + 1, example: agent });
   }
 
-  #tally(now: number, out: Effects): void {
+  #sendTally(now: number, out: Effects): void {
     const { operation } = this.order;
     const sum = { ...this.#unplanned, ready: 0, conflict: 0, transit: 0, committed: 0, extra: 0, outside: 0 };
     let readyAt = now;
@@ -902,9 +904,9 @@ export class Dispatch {
     return [
       this.#why,
       this.#frozen === 0 ? '' : `${this.#frozen} frozen or halted: thaw or resume them`,
-      this.#gone === 0
+      this.#lostAgents === 0
         ? ''
-        : `${this.#gone} went offline or stopped responding: heal them, ${isAtMostOnce ? 'check for partial work, ' : ''}then retry`,
+        : `${this.#lostAgents} went offline or stopped responding: heal them, ${isAtMostOnce ? 'check for partial work, ' : ''}then retry`,
       ended.length === 0 ? '' : `${ended.join(' and ')} exited during the operation; retry when the agents have restarted`,
     ]
       .filter((each) => each !== '')
@@ -1014,8 +1016,8 @@ export class Dispatch {
     this.#context.onOpened(breakers.record(cluster, done, failed, now));
     // `residuals` holds each agent's log(measured / expected). If they all shift together twice in a row, the cluster's estimates
     // are frozen. The check is skipped on a busy host, and for a module, whose calls take as long as their work does.
-    const moved = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
-    if (moved === 'frozen') this.#context.onCoordinated(cluster, now, out);
+    const shift = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
+    if (shift === 'frozen') this.#context.onCoordinated(cluster, now, out);
     const observation = this.#observation;
     for (let slot = from; slot < next; slot++) {
       if (total[slot] === 0) continue;
@@ -1030,7 +1032,7 @@ export class Dispatch {
       const agentClass = classOf[observation.agent]!;
       accuracy.recordPrediction(
         registry.observations[observation.agent]!,
-        this.#permille[agentClass]!,
+        this.#tauPermille[agentClass]!,
         total[slot]! <= plan.leadMs[slot]!,
       );
       if (agentClass === 0) {
@@ -1040,7 +1042,7 @@ export class Dispatch {
       // The first real call replaces the estimate that was based on transport latency alone.
       if (this.#isModule && registry.serviceMs[observation.agent]! <= UNMEASURED_MS && observation.serviceMs > 10 * UNMEASURED_MS)
         [registry.serviceMs[observation.agent], registry.observations[observation.agent]] = [observation.serviceMs, 0];
-      if (moved === 'steady') estimator.observe(observation);
+      if (shift === 'steady') estimator.observe(observation);
     }
   }
 }

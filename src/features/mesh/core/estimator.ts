@@ -32,7 +32,7 @@ const DEPTH_MAX_AGE_MS = 10_000; // two heartbeats; an older queue depth is trea
 const KNOTS = 17; // knots of the payload curve (service time by payload size): 0, 1, 2, 4 ... 32,768 units, linear between them
 const PAYLOAD_MAX = 32_768;
 const CLAMP = 2; // a sample counts as half to twice the expected value, so one false report has little effect
-const COLD = [1.5, 1.3, 1.2, 1.12, 1.06]; // extra safety factor for an agent with 0 to 4 observations
+const COLD_START_FACTORS = [1.5, 1.3, 1.2, 1.12, 1.06]; // extra safety factor for an agent with 0 to 4 observations
 const LEVEL_GAIN = 0.12; // the weight of a new sample in an agent's moving averages, once the agent has eight samples
 const CURVE_GAIN_MIN = 0.002; // small, because a class shares the curve and has thousands of samples a minute
 const COVERAGE_WINDOW = 20_000; // the number of a class's predictions over which coverage is averaged
@@ -122,7 +122,7 @@ export class Estimator {
 
   /** Returns the extra safety factor for an agent with few observations, or 1. */
   coldFactor(agent: number, tau: number): number {
-    return tau > 0.5 ? (COLD[this.registry.observations[agent]!] ?? 1) : 1;
+    return tau > 0.5 ? (COLD_START_FACTORS[this.registry.observations[agent]!] ?? 1) : 1;
   }
 
   /**
@@ -146,7 +146,7 @@ export class Estimator {
       const agentClass = classOf[agent]!;
       const bucket = queueAt[agent]! < oldest ? UNKNOWN_DEPTH : queueDepthBucket(queueDepth[agent]!);
       const central = forwardMs[agent]! + wakeLateMs[agent]! + serviceMs[agent]! * factors[agentClass * DEPTH_BUCKETS + bucket]!;
-      const cold = observations[agent]! < COLD.length ? this.coldFactor(agent, tau[agentClass]!) : 1;
+      const cold = observations[agent]! < COLD_START_FACTORS.length ? this.coldFactor(agent, tau[agentClass]!) : 1;
       leads[i] = central * ratios[agentClass]! * cold;
     }
   }
@@ -226,7 +226,7 @@ export class Estimator {
     // `median` is the agent's median residual. If it is far from zero and this sample errs in the same direction, the agent's
     // speed has really changed, so adapt faster.
     const median = registry.residual[agent * 3 + 1]!;
-    const isShift = count > COLD.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
+    const isShift = count > COLD_START_FACTORS.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
     if (observation.forwardMs !== null && observation.forwardMs > 0)
       registry.forwardMs[agent]! *= naturalExp(
@@ -234,11 +234,11 @@ export class Estimator {
       );
     const reverse = registry.reverseMs[agent]!;
     registry.reverseMs[agent] = reverse + gain * (Math.min(observation.reverseMs, CLAMP * reverse + 1) - reverse);
-    const level = registry.serviceMs[agent]!;
+    const usualServiceMs = registry.serviceMs[agent]!;
     if (service > 0) {
       const { knot, share } = locateKnot(units);
-      const logError = clampLog(naturalLog(service / (level * this.payloadFactor(agentClass, units))), 1);
-      registry.serviceMs[agent] = level * naturalExp(gain * logError);
+      const logError = clampLog(naturalLog(service / (usualServiceMs * this.payloadFactor(agentClass, units))), 1);
+      registry.serviceMs[agent] = usualServiceMs * naturalExp(gain * logError);
       this.#adjustCurve(agentClass * KNOTS + knot, 1 - share, logError);
       if (share > 0) this.#adjustCurve(agentClass * KNOTS + knot + 1, share, logError);
     }
@@ -246,7 +246,7 @@ export class Estimator {
     const waits = (this.#waitSeen[waitAt]! += 1);
     const expected = this.#wait[waitAt]!;
     this.#wait[waitAt] =
-      expected + Math.max(0.002, 1 / (waits + 10)) * (Math.min(wait / level, CLAMP * expected + 0.5) - expected);
+      expected + Math.max(0.002, 1 / (waits + 10)) * (Math.min(wait / usualServiceMs, CLAMP * expected + 0.5) - expected);
     if (count < 65_535) registry.observations[agent] = count + 1;
     return residual;
   }
@@ -271,7 +271,7 @@ export class Estimator {
     const at = agentClass * TAUS.length;
     const [stepMax, weight] = [1 / (10 + seen / 10), 1 / Math.min(COVERAGE_WINDOW, 100 + seen)];
     for (let i = 0; i < TAUS.length; i++) {
-      const cold = i === 0 ? 1 : (COLD[count] ?? 1);
+      const cold = i === 0 ? 1 : (COLD_START_FACTORS[count] ?? 1);
       const isCovered = residual <= this.#logRatio[at + i]! + (cold === 1 ? 0 : naturalLog(cold));
       const step = Math.max(STEPS_MIN[i]!, stepMax);
       this.#logRatio[at + i]! += quantileStep(TAUS[i]!, isCovered, step);
@@ -289,15 +289,15 @@ function queueDepthBucket(depth: number): number {
 
 /** Clamps a log ratio to `times` doublings in either direction. */
 export function clampLog(value: number, times: number): number {
-  const most = times * Math.LN2;
-  return Math.max(-most, Math.min(most, value));
+  const limit = times * Math.LN2;
+  return Math.max(-limit, Math.min(limit, value));
 }
 
 /** Returns the knot at or below this payload size, and how far the size is towards the next knot (`share`, 0 to 1). */
 function locateKnot(units: number): { readonly knot: number; readonly share: number } {
   if (!(units >= 0)) assert(false, `a payload of ${units} units`);
-  const kept = Math.min(units, PAYLOAD_MAX);
-  if (kept < 1) return { knot: 0, share: kept };
-  const power = 31 - Math.clz32(kept);
-  return { knot: power + 1, share: kept / (1 << power) - 1 };
+  const clampedUnits = Math.min(units, PAYLOAD_MAX);
+  if (clampedUnits < 1) return { knot: 0, share: clampedUnits };
+  const power = 31 - Math.clz32(clampedUnits);
+  return { knot: power + 1, share: clampedUnits / (1 << power) - 1 };
 }

@@ -19,14 +19,14 @@ export class History {
   readonly #active: Uint16Array;
   readonly #impedance: Uint16Array;
   /** By sector: the minute at which its history starts. */
-  readonly #since: Float64Array;
+  readonly #firstMinute: Float64Array;
   #minute = -1;
 
   constructor(sectors: number) {
     this.#sectors = sectors;
     this.#active = new Uint16Array(sectors * MINUTES);
     this.#impedance = new Uint16Array(sectors * MINUTES);
-    this.#since = new Float64Array(sectors).fill(Infinity);
+    this.#firstMinute = new Float64Array(sectors).fill(Infinity);
   }
 
   /**
@@ -36,19 +36,19 @@ export class History {
   record(now: number, active: readonly number[], members: readonly number[], impedanceMs: readonly number[]): void {
     const minute = Math.floor(now / MINUTE_MS);
     if (minute < this.#minute) return;
-    const isNew = minute > this.#minute;
+    const isNewMinute = minute > this.#minute;
     this.#minute = minute;
     const at = (minute % MINUTES) * this.#sectors;
-    const before = ((minute + MINUTES - 1) % MINUTES) * this.#sectors;
+    const previousOffset = ((minute + MINUTES - 1) % MINUTES) * this.#sectors;
     for (let sector = 0; sector < active.length; sector++) {
       const permille = Math.floor((1_000 * active[sector]!) / Math.max(1, members[sector]!));
-      if (permille === 0 && this.#since[sector] === Infinity) continue;
-      this.#since[sector] = Math.min(minute, this.#since[sector]!);
+      if (permille === 0 && this.#firstMinute[sector] === Infinity) continue;
+      this.#firstMinute[sector] = Math.min(minute, this.#firstMinute[sector]!);
       // A sector is still starting in its first minute, so keep the latest value instead of the minimum.
-      const isFresh = isNew || this.#since[sector] === minute;
-      this.#active[at + sector] = isFresh ? permille : Math.min(permille, this.#active[at + sector]!);
+      const replacesSample = isNewMinute || this.#firstMinute[sector] === minute;
+      this.#active[at + sector] = replacesSample ? permille : Math.min(permille, this.#active[at + sector]!);
       if (impedanceMs[sector]! > 0) this.#impedance[at + sector] = Math.min(65_535, impedanceMs[sector]!);
-      else if (isNew) this.#impedance[at + sector] = this.#impedance[before + sector]!;
+      else if (isNewMinute) this.#impedance[at + sector] = this.#impedance[previousOffset + sector]!;
     }
   }
 
@@ -56,7 +56,7 @@ export class History {
   samples(index: number, minutes: number): readonly Sample[] {
     const samples: Sample[] = [];
     for (
-      let minute = Math.max(this.#since[index]!, this.#minute - Math.min(minutes, MINUTES) + 1);
+      let minute = Math.max(this.#firstMinute[index]!, this.#minute - Math.min(minutes, MINUTES) + 1);
       minute <= this.#minute;
       minute++
     ) {

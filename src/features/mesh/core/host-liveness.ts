@@ -17,10 +17,10 @@ import { BEAT_MS, type Region } from './region.ts';
 import type { Restores } from './restores.ts';
 
 /** A host that is silent for this many heartbeat intervals gets no work. After `LOST_MS`, its agents move to other hosts. */
-const MISSED = 3.5;
+const MISSED_BEATS_MAX = 3.5;
 export const LOST_MS = 30_000;
 /** After this many heartbeats with the wrong number of agents, the host is sent its list of agents again. */
-const DIFFERS_BEATS = 3;
+const MISMATCHED_BEATS_MAX = 3;
 const LATE_MS = 250;
 /** A host whose event loop lags by more than this is busy. A healthy loop lags by a few milliseconds. */
 const BUSY_MS = 25;
@@ -112,7 +112,7 @@ export class HostLiveness {
       // The host has an outdated list of agents: it was given up and is back, or it missed that the mesh grew. Wait a few
       // heartbeats before correcting it, because another coordinator may be about to do so.
       host.differs += 1;
-      if (host.differs >= DIFFERS_BEATS) this.#assign(data.host, now, out);
+      if (host.differs >= MISMATCHED_BEATS_MAX) this.#sendAgentList(data.host, now, out);
       host.heardAt = now;
       return;
     }
@@ -176,7 +176,7 @@ export class HostLiveness {
   }
 
   /** Sends a host its complete list of agents, so that missed updates do not matter. */
-  #assign(host: number, now: number, out: Effects): void {
+  #sendAgentList(host: number, now: number, out: Effects): void {
     const data: mesh.Adopt = {
       number: `home/${this.#region.me}/${host}/${now}`,
       runs: encodeRuns(this.#region.places.agentsOn(host)),
@@ -203,10 +203,10 @@ export class HostLiveness {
   #checkHosts(now: number, out: Effects): void {
     const { registry, places } = this.#region;
     for (const [number, host] of this.#hosts.entries()) {
-      const silent = now - host.heardAt;
-      if (silent < MISSED * places.beatMs(number) || host.isLost) continue;
+      const silentMs = now - host.heardAt;
+      if (silentMs < MISSED_BEATS_MAX * places.beatMs(number) || host.isLost) continue;
       const agents = places.agentsOn(number).filter((agent) => this.#region.owns(agent));
-      if (silent < LOST_MS) {
+      if (silentMs < LOST_MS) {
         let gone = 0;
         for (const agent of agents)
           if (registry.state[agent]! < OFFLINE) {
@@ -235,7 +235,7 @@ export class HostLiveness {
   /** Distributes a lost host's clusters over the remaining hosts. */
   #reassignClusters(lost: number, now: number, out: Effects): void {
     const { places } = this.#region;
-    const isAlive = (host: HostView, number: number): boolean => now - host.heardAt < MISSED * places.beatMs(number);
+    const isAlive = (host: HostView, number: number): boolean => now - host.heardAt < MISSED_BEATS_MAX * places.beatMs(number);
     const alive = this.#hosts.flatMap((host, number) => (isAlive(host, number) ? [number] : []));
     const clusters = new Set(
       places
@@ -252,7 +252,7 @@ export class HostLiveness {
     this.moved(moved, out);
     for (const [region, audience] of places.layout.regions.entries())
       if (region !== this.#region.me) out.send({ contract: mesh.MovedEvent, data: moved, audience, subject: moved.number });
-    for (const host of new Set(moved.hosts)) this.#assign(host, now, out);
+    for (const host of new Set(moved.hosts)) this.#sendAgentList(host, now, out);
     const done = `silent for ${LOST_MS / 1_000} s: moved ${clusters.size} clusters to ${alive.length} other hosts`;
     const agents = moved.clusters.reduce((sum, cluster) => sum + places.topology.members(cluster).length, 0);
     this.#region.reportIncident({ failure: 'AGENT_CRASH', where: `host/${lost}`, agents, done }, now, out);

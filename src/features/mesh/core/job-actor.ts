@@ -20,7 +20,7 @@ const OPEN_MAX = 4_096;
 const ENDED_KEPT = 1_000;
 const NOTIFY_MS = 30_000;
 /** Grace period after a job's deadline, so that a program that is being stopped can report its outcome. */
-const LATE_MS = 60_000;
+const OUTCOME_GRACE_MS = 60_000;
 const ANSWER_CHARS_MAX = 4_000;
 
 export interface Job {
@@ -78,7 +78,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   readonly contracts: readonly Contract[] = [mesh.OnCallIntent, mesh.AssignIntent, mesh.AnswerIntent, mesh.CancelIntent];
   readonly #jobs = new Map<number, Job>();
   readonly #people = new Map<string, mesh.OnCall>();
-  #open = 0;
+  #openCount = 0;
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     for (const { table, value } of records)
@@ -86,10 +86,10 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
       else this.#jobs.set((value as unknown as Job).job, value as unknown as Job);
     for (const job of this.#jobs.values()) {
       if (job.ended_at !== null) continue;
-      this.#open += 1;
+      this.#openCount += 1;
       // A job for a person is checked at once. A program's outcome normally arrives as an activity result, but never does if the
       // mesh was restored from a backup, so it gets a timeout.
-      out.timer(jobKey(job), job.agent === null ? now : job.answer_by + LATE_MS);
+      out.timer(jobKey(job), job.agent === null ? now : job.answer_by + OUTCOME_GRACE_MS);
     }
   }
 
@@ -101,7 +101,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     const { type, data } = input.envelope;
     switch (type) {
       case mesh.OnCallIntent.type:
-        return this.#onCall(data as mesh.OnCall, now, out);
+        return this.#setOnCall(data as mesh.OnCall, now, out);
       case mesh.AssignIntent.type:
         return this.#assign(data as mesh.Assign, now, out);
       case mesh.AnswerIntent.type: {
@@ -142,7 +142,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     }
   }
 
-  #onCall(person: mesh.OnCall, now: Millis, out: Effects): void {
+  #setOnCall(person: mesh.OnCall, now: Millis, out: Effects): void {
     const isOff = person.windows.length === 0;
     if (isOff) this.#people.delete(person.name);
     else this.#people.set(person.name, person);
@@ -153,7 +153,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
 
   #assign(request: mesh.Assign, now: Millis, out: Effects): void {
     const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = request;
-    if (this.#open >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are already open; see: skein mesh jobs` });
+    if (this.#openCount >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are already open; see: skein mesh jobs` });
     // Evaluate all on-call windows in the UTC offset of the latest caller.
     for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: request.offset_min });
     const number = (this.#jobs.size === 0 ? 0 : Math.max(...this.#jobs.keys())) + 1;
@@ -174,7 +174,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     };
     if (agent === null && this.#nextPerson(job, now).at >= answerBy)
       return out.answer({ refused: `no one is on call for ${capability} before the deadline` });
-    this.#open += 1;
+    this.#openCount += 1;
     if (agent === null) this.#advance(job, now, out);
     else {
       this.#put(job, out);
@@ -187,12 +187,15 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
 
   /** Returns the next person to ask and when, preferring the least busy. `at` is Infinity if no one is left. */
   #nextPerson({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
-    let [person, at, least] = [null as mesh.OnCall | null, Infinity, Infinity];
+    let [person, at, fewestQuestions] = [null as mesh.OnCall | null, Infinity, Infinity];
     for (const each of this.#people.values()) {
       if (asked.includes(each.name) || !each.capabilities.includes(capability)) continue;
       const from = isOnCall(each, now) ? now : nextOnCall(each, now);
-      const busy = [...this.#jobs.values()].filter((job) => job.state === 'asked' && job.asked.includes(each.name)).length;
-      if (from < at || (from === at && busy < least)) [person, at, least] = [each, from, busy];
+      const openQuestions = [...this.#jobs.values()].filter(
+        (job) => job.state === 'asked' && job.asked.includes(each.name),
+      ).length;
+      if (from < at || (from === at && openQuestions < fewestQuestions))
+        [person, at, fewestQuestions] = [each, from, openQuestions];
     }
     return { person, at };
   }
@@ -261,12 +264,12 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   /** Ends a job, records that in the ledger without its texts, and drops the oldest ended job beyond `ENDED_KEPT`. */
   #end(job: Job, state: Job['state'], answer: string, by: string, now: Millis, out: Effects): void {
     const ended: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX), by, ended_at: now };
-    this.#open -= 1;
+    this.#openCount -= 1;
     this.#put(ended, out);
     out.timer(jobKey(job), null);
     const { text: _, answer: __, ...summary } = ended;
     out.audit({ kind: 'decision', body: summary });
-    if (this.#jobs.size - this.#open > ENDED_KEPT)
+    if (this.#jobs.size - this.#openCount > ENDED_KEPT)
       for (const old of this.#jobs.values()) {
         if (old.ended_at === null) continue;
         this.#jobs.delete(old.job);

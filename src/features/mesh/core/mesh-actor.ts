@@ -45,7 +45,7 @@ const SILENT_MS = 3_500;
 const HEALTHY_SHARE = 0.95;
 const RESULTS_KEPT = 256;
 const ESCALATED_KEPT = 256;
-const SLOWEST = 10;
+const SLOWEST_AGENTS_LISTED = 10;
 /** Agents per backup record, which is then about 100 kB. */
 const AGENTS_PER_BACKUP_RECORD = 4_096;
 
@@ -225,7 +225,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   #pulseAt: Millis = 0;
   #pulseDue: Millis = Infinity;
   #aloneSince: Millis | null = null;
-  #growths = 0;
+  #growthCount = 0;
   readonly #availability = new Availability();
   #backedUpAt: Millis | null = null;
   readonly #escalated: mesh.Escalated[] = [];
@@ -249,10 +249,10 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       regions: (now) => this.#regionsAt(now, region),
       mode: () => this.#modeNow(),
       isFrozen,
-      isolated: () => this.#isolated(),
+      isolated: () => this.#isolatedSectorCount(),
       healthySectors: () => this.#healthySectors(),
       leadMs: (classes, sectors, share) => this.#leadMs(classes, sectors, share),
-      best: (capability) => this.#best(capability),
+      best: (capability) => this.#bestRegionFor(capability),
       offsetMs: (number, now) => this.#regions[number]!.clock.at(now)?.offsetMs ?? 0,
       stageAnswer,
     };
@@ -376,10 +376,10 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       if (now - this.#pulseAt >= SILENT_MS) this.#aloneSince ??= this.#pulseAt;
       return;
     }
-    const was = this.#mode;
+    const previousMode = this.#mode;
     this.#mode = this.#modeNow();
     this.#availability.count(this.#mode === 'FULL', now, out);
-    if (this.#mode !== was) out.measure('skein_mesh_mode_changes_total', 1);
+    if (this.#mode !== previousMode) out.measure('skein_mesh_mode_changes_total', 1);
     this.#conductor.startQueued(now, out);
     this.#sendPulse(now, out);
   }
@@ -494,7 +494,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
         if (action === 'thaw') this.#conductor.startQueued(now, out);
         return out.answer({ frozen: [...this.#frozen] });
       }
-      if (action === 'add') return this.#add(request, now, out);
+      if (action === 'add') return this.#addAgents(request, now, out);
       for (const audience of this.#places.layout.regions)
         if (audience !== this.#me)
           out.send({ contract: mesh.OperateIntent, data: request, audience, subject: target, priority: 3 });
@@ -508,10 +508,10 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     out.put('frozen', target, null);
   }
 
-  #add({ count = 1, agent_class: agentClass = 'A', where = 'new' }: mesh.Operate, now: Millis, out: Effects): void {
+  #addAgents({ count = 1, agent_class: agentClass = 'A', where = 'new' }: mesh.Operate, now: Millis, out: Effects): void {
     const { topology, layout } = this.#places;
     const data: mesh.Grow = {
-      number: this.#growths + 1,
+      number: this.#growthCount + 1,
       first_agent: topology.agents,
       count,
       agent_class: CLASSES.indexOf(agentClass),
@@ -534,8 +534,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   }
 
   #grow(growth: mesh.Grow, now: Millis, out: Effects): void {
-    if (growth.number <= this.#growths) return;
-    assert(growth.number === this.#growths + 1, `growth ${growth.number} came after ${this.#growths}: one is missing`);
+    if (growth.number <= this.#growthCount) return;
+    assert(growth.number === this.#growthCount + 1, `growth ${growth.number} came after ${this.#growthCount}: one is missing`);
     this.#applyGrowth(growth, now);
     out.put('growth', String(growth.number).padStart(8, '0'), growth);
   }
@@ -543,7 +543,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   #applyGrowth({ number, first_agent: first, count, agent_class: agentClass, where }: mesh.Grow, now: Millis): void {
     this.#places.topology.add(count, agentClass, where);
     this.#places.changed();
-    this.#growths = number;
+    this.#growthCount = number;
     this.#coordinator?.registerAgents(first, now);
   }
 
@@ -624,7 +624,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
    * Returns each coordinator's last report. The local coordinator's counts are current, so that newly healed agents get work at
    * once.
    */
-  #states(): readonly mesh.RegionState[] {
+  #regionReports(): readonly mesh.RegionState[] {
     const own = this.#coordinator;
     return this.#regions.flatMap(({ state }, region) =>
       state === null ? [] : [region === own?.me ? { ...state, ...own.health() } : state],
@@ -633,7 +633,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
 
   #totals(): { active: number; degraded: number; offline: number; quarantined: number; agents: number } {
     const sum = { active: 0, degraded: 0, offline: 0, quarantined: 0, agents: 0 };
-    for (const state of this.#states())
+    for (const state of this.#regionReports())
       for (const key of ['active', 'degraded', 'offline', 'quarantined'] as const)
         for (const count of state[key]) sum[key] += count;
     sum.agents = Math.max(1, sum.active + sum.degraded + sum.offline + sum.quarantined);
@@ -643,7 +643,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
 
   #healthySectors(): readonly number[] {
     const healthy: number[] = [];
-    for (const state of this.#states())
+    for (const state of this.#regionReports())
       for (const [i, sector] of state.sectors.entries()) {
         const [up, down] = [state.active[i]! + state.degraded[i]!, state.offline[i]! + state.quarantined[i]!];
         if (up >= HEALTHY_SHARE * (up + down) && !state.open_sectors.includes(sector)) healthy.push(sector);
@@ -652,8 +652,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   }
 
   /** The number of sectors whose circuit breaker is open, if they are enough to open the mesh's breaker. Otherwise 0. */
-  #isolated(): number {
-    const open = this.#states().reduce((sum, state) => sum + state.open_sectors.length, 0);
+  #isolatedSectorCount(): number {
+    const open = this.#regionReports().reduce((sum, state) => sum + state.open_sectors.length, 0);
     return isMeshOpen(open, this.#places.topology.shape.sectors) ? open : 0;
   }
 
@@ -662,17 +662,17 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
    */
   #leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null {
     const sketch = leadSketch();
-    const take = (entries: readonly number[] = []): void => {
+    const mergeSketch = (entries: readonly number[] = []): void => {
       for (let i = 0; i < entries.length; i += 2) sketch.addBucket(entries[i]!, entries[i + 1]!);
     };
     for (const { state, sectorLeads } of this.#regions)
-      if (sectors === undefined) for (const each of classes) take(state?.leads[each]);
-      else for (const sector of sectors) take(sectorLeads.get(sector));
+      if (sectors === undefined) for (const each of classes) mergeSketch(state?.leads[each]);
+      else for (const sector of sectors) mergeSketch(sectorLeads.get(sector));
     return feasibleMs(sketch, share);
   }
 
   /** Returns the coordinator with the mesh's best agent for a capability, or -1 if no agent is known to have it. */
-  #best(capability: string): number {
+  #bestRegionFor(capability: string): number {
     let [region, score] = [-1, Infinity];
     for (const [number, { state }] of this.#regions.entries()) {
       const best = state?.best.find((each) => each.capability === capability);
@@ -755,7 +755,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       slowest: agents
         .filter((agent) => registry.state[agent]! <= 1 && topology.classOf[agent] !== 5)
         .toSorted((a, b) => registry.impedanceMs[b]! - registry.impedanceMs[a]!)
-        .slice(0, SLOWEST)
+        .slice(0, SLOWEST_AGENTS_LISTED)
         .map((agent) => ({ agent, impedanceMs: registry.impedanceMs[agent]!, queueDepth: registry.queueDepth[agent]! })),
     };
   }

@@ -7,8 +7,8 @@ import { ABSTAIN, type ArrivalPlan, SEND } from './arrival.ts';
 import { OFFLINE, type Registry } from './registry.ts';
 
 const SAMPLES_KEPT = 1_024;
-const COVERED = 0.995;
-const SAFETY = 1.25;
+const HIGH_QUANTILE = 0.995;
+const SAFETY_FACTOR = 1.25;
 /** Added to both sides of a ratio, so that scheduling noise on very short prepares does not dominate it. */
 const NOISE_MS = 20;
 /** The weight of a new sample in an agent's usual prepare time. */
@@ -41,12 +41,12 @@ export class PrepareTimes {
       if (usual === undefined) return null;
       // `ratio` is null until some agent has been measured twice. A single measurement may be fast by chance, so until then allow
       // as much time as the slowest agents needed.
-      return SAFETY * (ratio === null ? Math.max(usual, slowest) : (usual + NOISE_MS) * Math.max(1, ratio));
+      return SAFETY_FACTOR * (ratio === null ? Math.max(usual, slowest) : (usual + NOISE_MS) * Math.max(1, ratio));
     };
   }
 }
 
-/** A ring buffer of recent samples. `high` returns their `COVERED` quantile. */
+/** A ring buffer of recent samples. `high` returns their `HIGH_QUANTILE` quantile. */
 class RecentSamples {
   readonly #values: number[] = [];
   #added = 0;
@@ -56,7 +56,7 @@ class RecentSamples {
   }
 
   high(): number | null {
-    return this.#values.toSorted((a, b) => a - b)[Math.floor(COVERED * this.#values.length)] ?? null;
+    return this.#values.toSorted((a, b) => a - b)[Math.floor(HIGH_QUANTILE * this.#values.length)] ?? null;
   }
 }
 

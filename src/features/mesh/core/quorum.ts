@@ -36,12 +36,14 @@ export function trinaryQuorum(tally: Tally, rule: QuorumRule = QUORUM): Quorum {
   if (invited === 0) return { decision: 'RETRY', confidence: 0, reason: 'no agent was selected' };
   const confidence = Math.max(0, (ready - conflict / 2) / invited);
   const share = (count: number): string => `${count} of ${invited} (${((100 * count) / invited).toFixed(1)} %)`;
-  const enough = ready >= rule.readyMin * invited;
-  const agreed = conflict <= rule.conflictMax * invited;
-  const settled = transit <= rule.transitMax * invited;
-  if (enough && agreed && settled) return { decision: 'PROCEED', confidence, reason: `${share(ready)} ready` };
-  if (!settled) return { decision: 'WAIT', confidence, reason: `${share(transit)} in transit: extend the window` };
-  if (!agreed) return { decision: 'RESOLVE_CONFLICTS', confidence, reason: `${share(conflict)} in conflict: resolve them first` };
+  const hasEnoughReady = ready >= rule.readyMin * invited;
+  const hasFewConflicts = conflict <= rule.conflictMax * invited;
+  const hasFewInTransit = transit <= rule.transitMax * invited;
+  if (hasEnoughReady && hasFewConflicts && hasFewInTransit)
+    return { decision: 'PROCEED', confidence, reason: `${share(ready)} ready` };
+  if (!hasFewInTransit) return { decision: 'WAIT', confidence, reason: `${share(transit)} in transit: extend the window` };
+  if (!hasFewConflicts)
+    return { decision: 'RESOLVE_CONFLICTS', confidence, reason: `${share(conflict)} in conflict: resolve them first` };
   return {
     decision: 'RETRY',
     confidence,
@@ -77,12 +79,12 @@ export function decideBeforeT(tally: Tally, at: BeforeT, rule: QuorumRule = QUOR
   // The limit on agents in transit applies only at T. Before T they simply count as not ready.
   const { decision } = trinaryQuorum({ ...tally, transit: 0 }, rule);
   if (decision === 'PROCEED') return { decision: 'GO', quorum };
-  const reachable = at.target - at.now >= at.treeMs + at.boundMs;
-  const waitable =
+  const canNotifyInTime = at.target - at.now >= at.treeMs + at.boundMs;
+  const canStillReachQuorum =
     tally.ready + tally.transit >= rule.readyMin * tally.invited && tally.conflict <= rule.conflictMax * tally.invited;
-  const why = !waitable
+  const why = !canStillReachQuorum
     ? quorum.reason
-    : !reachable
+    : !canNotifyInTime
       ? `a new target time needs ${at.treeMs + at.boundMs} ms to reach every agent, but only ${at.target - at.now} ms remain`
       : at.slides >= at.slidesMax
         ? `the target time was already moved ${at.slides} times`

@@ -110,9 +110,9 @@ export class Recovery {
   #mergeRecurring({ failure, where, at, agents, done }: Incident, times: number, out: Effects): boolean {
     for (const [key, known] of this.#incidents) {
       if (known.times === undefined || known.failure !== failure || known.where !== where || at - known.at >= DAY_MS) continue;
-      const again = { ...known, agents, done, times: known.times + times };
-      this.#incidents.set(key, again);
-      out.put('incident', key, again);
+      const merged = { ...known, agents, done, times: known.times + times };
+      this.#incidents.set(key, merged);
+      out.put('incident', key, merged);
       return true;
     }
     return false;
@@ -210,12 +210,12 @@ export class Recovery {
     this.#spanAt = now;
     const failures = this.#spans.map((span) => [...span.values()].reduce((sum, count) => sum + count, 0));
     let worst = -1;
-    let most = 0;
-    for (const [sector, count] of this.#spans.at(-1)!) if (count > most) [worst, most] = [sector, count];
+    let worstCount = 0;
+    for (const [sector, count] of this.#spans.at(-1)!) if (count > worstCount) [worst, worstCount] = [sector, count];
     this.#spans.push(new Map());
     if (this.#spans.length > 4) this.#spans.shift();
-    const grows =
+    const isGrowing =
       failures.length >= 3 && failures.slice(-3).every((count, i, all) => i === 0 || count >= CASCADE_GROWTH * all[i - 1]!);
-    return grows && failures.at(-3)! > 0 && failures.at(-1)! >= CASCADE_MIN ? { sector: worst, failures } : null;
+    return isGrowing && failures.at(-3)! > 0 && failures.at(-1)! >= CASCADE_MIN ? { sector: worst, failures } : null;
   }
 }

@@ -14,7 +14,7 @@ import { Outages } from './availability.ts';
 
 /** The interval of the coordinator's heartbeat. */
 export const BEAT_MS = 1_000;
-const JOINED_MS = 10_000;
+const FIRST_HEARTBEAT_GRACE_MS = 10_000;
 
 export class Region {
   readonly places: MeshPlacement;
@@ -45,7 +45,7 @@ export class Region {
   /** Starts the grace period in which the agents numbered `first` and above may send their first heartbeat. */
   expectFrom(first: number, now: number): void {
     this.#newFrom = first;
-    this.#newUntil = now + JOINED_MS;
+    this.#newUntil = now + FIRST_HEARTBEAT_GRACE_MS;
   }
 
   /** Recomputes `agents` after the mesh has grown. */

@@ -30,7 +30,7 @@ export const SETTLED_AFTER = 5;
 
 const SPANS = 6; // reliability is counted in six ten-minute spans, which cover the last hour
 const SPAN_MS = 600_000;
-const LEFT_OUT = 65_535; // a cost above every score, which excludes an agent from routing
+const EXCLUDED_COST = 65_535; // a cost above every score, which excludes an agent from routing
 /**
  * Values of `Registry.state`, which are indexes into `HEALTH_STATES`. A state below `OFFLINE` means that the agent is running.
  */
@@ -256,22 +256,22 @@ export class Registry {
       scoreMax = ROUTABLE_UP_TO,
     }: { readonly isWanted?: (agent: number) => boolean; readonly scoreMax?: number } = {},
   ): RouteResult {
-    const cost = new Uint16Array(this.#rows).fill(LEFT_OUT);
+    const cost = new Uint16Array(this.#rows).fill(EXCLUDED_COST);
     const eligible = this.capable(needs).filter((agent) => this.score[agent]! <= scoreMax && isWanted(agent));
-    const settled = eligible.filter((agent) => this.observations[agent]! >= SETTLED_AFTER);
-    for (const agent of settled.length > 0 ? settled : eligible) cost[agent] = this.score[agent]!;
-    const agents = this.#matcher.match({ needs, limit }, cost).filter((agent) => cost[agent] !== LEFT_OUT);
+    const wellMeasured = eligible.filter((agent) => this.observations[agent]! >= SETTLED_AFTER);
+    for (const agent of wellMeasured.length > 0 ? wellMeasured : eligible) cost[agent] = this.score[agent]!;
+    const agents = this.#matcher.match({ needs, limit }, cost).filter((agent) => cost[agent] !== EXCLUDED_COST);
     if (agents.length > 0) return { ok: true, agents };
     return { ok: false, reason: 'no-capable-agent', lacking: this.lacking(needs) };
   }
 
   /** Exports the measurements of `count` agents from `first` on for a backup: four values each, multiplied by 1,000. */
   exportMeasurements(first: number, count: number): readonly number[] {
-    const figures: number[] = [];
+    const values: number[] = [];
     for (let agent = first; agent < Math.min(this.#rows, first + count); agent++)
       for (const each of [this.forwardMs, this.reverseMs, this.serviceMs, this.observations])
-        figures.push(Math.round(1_000 * each[agent]!));
-    return figures;
+        values.push(Math.round(1_000 * each[agent]!));
+    return values;
   }
 
   /** Imports measurements from a backup. Their observation count is capped, so that new samples soon outweigh them. */

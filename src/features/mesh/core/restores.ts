@@ -32,24 +32,25 @@ export class Restores {
   request(agents: readonly number[], reload: boolean, now: number, out: Effects): void {
     const { places } = this.#region;
     const groups = new Map<string, { readonly host: number; readonly good: GoodContext; readonly agents: number[] }>();
-    const known = new Map<number, GoodContext>();
+    const contextByCluster = new Map<number, GoodContext>();
     for (const agent of agents) {
       const cluster = places.topology.clusterOf[agent]!;
-      let good = known.get(cluster);
-      if (good === undefined) known.set(cluster, (good = this.#goodContext(cluster)));
+      let peerContext = contextByCluster.get(cluster);
+      if (peerContext === undefined) contextByCluster.set(cluster, (peerContext = this.#goodContext(cluster)));
       const host = places.hostOf(cluster);
-      const key = `${host}/${good.context}`;
+      const key = `${host}/${peerContext.context}`;
       let group = groups.get(key);
-      if (group === undefined || group.agents.length === RESTORED_AT_ONCE) groups.set(key, (group = { host, good, agents: [] }));
+      if (group === undefined || group.agents.length === RESTORED_AT_ONCE)
+        groups.set(key, (group = { host, good: peerContext, agents: [] }));
       group.agents.push(agent);
     }
-    for (const { host, good, agents: each } of groups.values()) {
+    for (const { host, good: peerContext, agents: each } of groups.values()) {
       const id = `restore/${this.#region.me}/${now}/${this.#region.nextId()}`;
       const data: mesh.Restore = {
         id,
         agents: each,
-        context: good.context,
-        ...(good.from === -1 ? {} : { from: good.from }),
+        context: peerContext.context,
+        ...(peerContext.from === -1 ? {} : { from: peerContext.from }),
         ...(reload ? { reload } : {}),
       };
       this.#pending.set(id, data);

@@ -29,7 +29,7 @@ export class Survey {
   readonly #counts: Float64Array;
   readonly #best = new Map<string, { capability: string; agent: number; score: number }>();
   // By class: the score that an agent must beat to be the best for at least one of its class's capabilities.
-  readonly #worst = CLASSES.map(() => Infinity);
+  readonly #scoreToBeat = CLASSES.map(() => Infinity);
   /** The sectors that remain to be merged. */
   readonly #sectors: number[] = [];
   /** One sketch for each sector of the region, or null if no region was given. */
@@ -68,7 +68,7 @@ export class Survey {
         this.#counts[sector]! += 1;
       }
       // This cheap check rules out most agents as the best for any capability.
-      if (this.#registry.score[agent]! < this.#worst[agentClass]!) this.#compare(agent, agentClass, isRoutable);
+      if (this.#registry.score[agent]! < this.#scoreToBeat[agentClass]!) this.#updateBest(agent, agentClass, isRoutable);
     }
     return until === this.#agents.length && this.#sectors.length === 0;
   }
@@ -84,13 +84,13 @@ export class Survey {
   }
 
   /** Makes the agent the best one for each capability in which it beats the best so far, unless a circuit breaker blocks it. */
-  #compare(agent: number, agentClass: number, isRoutable: (agent: number) => boolean): void {
+  #updateBest(agent: number, agentClass: number, isRoutable: (agent: number) => boolean): void {
     if (!isRoutable(agent)) return;
     const score = this.#registry.score[agent]!;
     const bestScore = (capability: string): number => this.#best.get(capability)?.score ?? Infinity;
     for (const { capability } of this.#registry.agentCapabilities(agent))
       if (score < bestScore(capability)) this.#best.set(capability, { capability, agent, score });
-    this.#worst[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => bestScore(capability)));
+    this.#scoreToBeat[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => bestScore(capability)));
   }
 
   /** The sketch of each class, flattened as bucket, count, bucket, count, ... */

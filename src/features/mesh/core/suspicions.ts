@@ -20,7 +20,7 @@ export const PEERS_MIN = 5;
  */
 const STRIKES = 5;
 /** Contradictions within this time count once. The pause also gives hosts time to report changed contexts. */
-const APART_MS = 1_000;
+const CONTRADICTION_GAP_MS = 1_000;
 /** The oldest suspects beyond this are forgotten. A faulty agent will be found again. */
 const SUSPECTS_MAX = 4_096;
 /** The most suspects that are asked again with one question, newest first. */
@@ -48,7 +48,7 @@ interface Suspicion {
   readonly fact: string;
 }
 
-const NONE: Suspicion = { times: 0, at: -Infinity, fact: '' };
+const NO_CONTRADICTIONS: Suspicion = { times: 0, at: -Infinity, fact: '' };
 
 export class Suspicions {
   /** In insertion order, newest last. The newest are asked again first, so that old entries cannot crowd them out. */
@@ -62,31 +62,36 @@ export class Suspicions {
   /**
    * Processes the answers to one question, where '' means no answer. Returns the agents that reached `STRIKES` contradictions.
    */
-  checkAnswers(question: string, answers: ReadonlyMap<number, string>, by: Peers, now: number): readonly Contradiction[] {
+  checkAnswers(
+    question: string,
+    answers: ReadonlyMap<number, string>,
+    agentTraits: Peers,
+    now: number,
+  ): readonly Contradiction[] {
     const responders = [...answers].filter(([, said]) => said !== '').map(([agent]) => agent);
-    const majorityContext = mostCommonValue(responders.map((agent) => by.context[agent])).value;
-    const peers = responders.filter((agent) => by.context[agent] === majorityContext);
-    const all = consensusAnswer(peers, answers);
-    for (const sameClass of grouped(peers, by.classOf)) {
-      const agreed = sameClass.length < PEERS_MIN ? all : consensusAnswer(sameClass, answers);
-      if (agreed === null) continue;
+    const majorityContext = mostCommonValue(responders.map((agent) => agentTraits.context[agent])).value;
+    const peers = responders.filter((agent) => agentTraits.context[agent] === majorityContext);
+    const overallConsensus = consensusAnswer(peers, answers);
+    for (const sameClass of grouped(peers, agentTraits.classOf)) {
+      const consensus = sameClass.length < PEERS_MIN ? overallConsensus : consensusAnswer(sameClass, answers);
+      if (consensus === null) continue;
       for (const agent of sameClass)
-        if (answers.get(agent) !== agreed && !this.#suspects.has(agent)) this.#suspects.set(agent, NONE);
+        if (answers.get(agent) !== consensus && !this.#suspects.has(agent)) this.#suspects.set(agent, NO_CONTRADICTIONS);
     }
     const faulty: Contradiction[] = [];
-    for (const cluster of grouped(peers, by.clusterOf)) {
-      const agreed = consensusAnswer(cluster, answers);
-      if (agreed === null) continue; // no consensus, so suspects stay suspects
-      const fact = `${question}\n${agreed}`;
+    for (const cluster of grouped(peers, agentTraits.clusterOf)) {
+      const consensus = consensusAnswer(cluster, answers);
+      if (consensus === null) continue; // no consensus, so suspects stay suspects
+      const fact = `${question}\n${consensus}`;
       for (const agent of cluster) {
         const said = answers.get(agent)!;
-        const last = this.#suspects.get(agent) ?? NONE;
-        const disagrees = said !== agreed;
-        if (disagrees && (last.fact === fact || now - last.at < APART_MS)) continue;
+        const last = this.#suspects.get(agent) ?? NO_CONTRADICTIONS;
+        const disagrees = said !== consensus;
+        if (disagrees && (last.fact === fact || now - last.at < CONTRADICTION_GAP_MS)) continue;
         this.#suspects.delete(agent);
         if (!disagrees) continue;
         const times = last.times + 1;
-        if (times === STRIKES) faulty.push({ agent, times, said, peersSaid: agreed });
+        if (times === STRIKES) faulty.push({ agent, times, said, peersSaid: consensus });
         else this.#suspects.set(agent, { times, at: now, fact });
       }
     }

@@ -49,7 +49,7 @@ class GatherRun<R> {
   readonly #answers = new Map<number, GatherAnswer<R>>();
   /** The calls in flight. The key is `2 * member`, plus one for a hedge. */
   readonly #calls = new Map<number, AbortController>();
-  readonly #unneeded = new CancelledError('the gather no longer needs this answer');
+  readonly #abortReason = new CancelledError('the gather no longer needs this answer');
   /** Resolved when there is a new outcome or the gather ends, to wake the iterators. */
   #changed: PromiseWithResolvers<void> | null = null;
   #targets: readonly GatherTarget[] = [];
@@ -72,10 +72,10 @@ class GatherRun<R> {
 
   iterate(): AsyncIterator<GatherOutcome<R>> {
     this.result.catch(() => {}); // the iterator rethrows the error
-    return this.#each();
+    return this.#outcomeIterator();
   }
 
-  async *#each(): AsyncGenerator<GatherOutcome<R>> {
+  async *#outcomeIterator(): AsyncGenerator<GatherOutcome<R>> {
     try {
       for (let next = 0; next < this.#outcomes.length || !this.#ended.signal.aborted;)
         if (next < this.#outcomes.length) yield this.#outcomes[next++]!;
@@ -106,12 +106,12 @@ class GatherRun<R> {
     const { priority, approvedBy, members, labels } = this.#options;
     // A gather with a `priority` is subject to the mesh's admission rules, so the source also gets the options that those need.
     const admission = { ...(approvedBy && { approvedBy }), ...(members && { members }), ...(labels && { labels }) };
-    const offering = await this.#plan.source(
+    const availableMembers = await this.#plan.source(
       priority === undefined ? request : { ...request, admission: { ...admission, priority } },
       ended,
     );
     if (ended.aborted) return;
-    this.#targets = invite(request.type, offering, this.#options);
+    this.#targets = invite(request.type, availableMembers, this.#options);
     const rule = ruleFor(this.#targets, this.#options);
     this.#needed = rule.needed;
     this.#tally = new Tally(rule);
@@ -131,8 +131,8 @@ class GatherRun<R> {
     };
     answer()
       .then(
-        (value) => this.#counts(key) && this.#answered(member, value, hedged),
-        (error: unknown) => this.#counts(key) && this.#failed(member, error),
+        (value) => this.#acceptsOutcome(key) && this.#answered(member, value, hedged),
+        (error: unknown) => this.#acceptsOutcome(key) && this.#failed(member, error),
       )
       .catch((error: unknown) => this.#reject(error));
   }
@@ -141,7 +141,7 @@ class GatherRun<R> {
    * Removes a finished call, and returns whether its outcome counts. It does not count if the call was aborted, or if it ended
    * after the deadline but before the deadline's timer could fire.
    */
-  #counts(key: number): boolean {
+  #acceptsOutcome(key: number): boolean {
     if (!this.#calls.delete(key)) return false;
     if (performance.now() > this.#deadline) this.#finish('timeout');
     return !this.#ended.signal.aborted;
@@ -150,9 +150,9 @@ class GatherRun<R> {
   #answered(member: number, value: R, hedged: boolean): void {
     const latencyMs = this.#elapsed();
     this.#tally!.answered(member, this.#agreementKey(value), latencyMs);
-    const twin = 2 * member + Number(!hedged);
-    this.#calls.get(twin)?.abort(this.#unneeded);
-    this.#calls.delete(twin);
+    const otherCallKey = 2 * member + Number(!hedged);
+    this.#calls.get(otherCallKey)?.abort(this.#abortReason);
+    this.#calls.delete(otherCallKey);
     const { name, node = null } = this.#targets[member]!;
     const answer = { ok: true, member: name, node, latencyMs, value, hedged } as const;
     this.#answers.set(member, answer);
@@ -187,7 +187,7 @@ class GatherRun<R> {
         },
         Math.min(Math.max(0, hedgeAt - this.#elapsed()), TIMER_MS_MAX),
       );
-    this.#wake();
+    this.#wakeIterators();
   }
 
   #finish(reason: GatherResult['reason']): void {
@@ -218,13 +218,13 @@ class GatherRun<R> {
   #end(): void {
     clearTimeout(this.#deadlineTimer);
     clearTimeout(this.#hedgeTimer);
-    this.#ended.abort(this.#unneeded);
-    for (const call of this.#calls.values()) call.abort(this.#unneeded);
+    this.#ended.abort(this.#abortReason);
+    for (const call of this.#calls.values()) call.abort(this.#abortReason);
     this.#calls.clear();
-    this.#wake();
+    this.#wakeIterators();
   }
 
-  #wake(): void {
+  #wakeIterators(): void {
     this.#changed?.resolve();
     this.#changed = null;
   }

@@ -37,14 +37,14 @@ export class Tally {
   /** The latencies of the answers, in ascending order. */
   readonly #latencies: number[] = [];
   #open: number;
-  #isLearning: boolean;
+  #isHedgeDelayUnknown: boolean;
 
   constructor(rule: TallyRule) {
     this.#rule = rule;
     this.#calls = new Uint8Array(rule.invited).fill(1);
     this.#open = rule.invited;
     this.hedgeAt = rule.hedgeBudget > 0 ? (rule.hedgeAfterMs ?? null) : null;
-    this.#isLearning = rule.hedgeBudget > 0 && rule.hedgeAfterMs === undefined;
+    this.#isHedgeDelayUnknown = rule.hedgeBudget > 0 && rule.hedgeAfterMs === undefined;
   }
 
   get verdict(): 'quorum' | 'impossible' | null {
@@ -66,13 +66,13 @@ export class Tally {
       this.#groups.set(key, group);
       if (group.push(member) > this.leading.length) this.leading = group;
     }
-    this.#ended(now);
+    this.#onMemberFinished(now);
   }
 
   /** Records a failed call. Returns true if it was the member's last open call. */
   failed(member: number, now: number): boolean {
     if ((this.#calls[member]! -= 1) > 0) return false;
-    this.#ended(now);
+    this.#onMemberFinished(now);
     return true;
   }
 
@@ -93,12 +93,13 @@ export class Tally {
    * Called when a member finishes. Unless the caller set a hedge delay, it schedules the hedges once half of the quorum has
    * answered and the budget is enough to hedge as many members as are still needed.
    */
-  #ended(now: number): void {
+  #onMemberFinished(now: number): void {
     this.#open -= 1;
     const { needed, hedgeBudget } = this.#rule;
     const answers = this.#latencies.length;
-    if (!this.#isLearning || 2 * answers < needed || Math.min(needed - this.leading.length, this.#open) > hedgeBudget) return;
-    this.#isLearning = false;
+    if (!this.#isHedgeDelayUnknown || 2 * answers < needed || Math.min(needed - this.leading.length, this.#open) > hedgeBudget)
+      return;
+    this.#isHedgeDelayUnknown = false;
     this.hedgeAt = Math.max(now, SLOW_FACTOR * this.#latencies[answers >> 1]!);
   }
 }

@@ -42,19 +42,19 @@ const HUNG_MS = 5_000;
  */
 const SUSPECT_MS = 2_000;
 /** How long a halted agent's module has to stop before its thread is terminated. It keeps the whole halt under a second. */
-const HALTED_MS = 500;
+const HALT_GRACE_MS = 500;
 /** The backoff for restarting a thread that keeps dying. The first restart is immediate. */
 const RESTART_MS = 500;
 const RESTART_MS_MAX = 30_000;
 /** A thread that ran this long did not fail at start-up, so its backoff is reset. */
-const STEADY_MS = 60_000;
+const STABLE_RUN_MS = 60_000;
 const ANSWER_MS_MAX = 5_000;
 /** The timeout of a traffic measurement, in addition to its planned duration. */
 const TRAFFIC_MS_MAX = 30_000;
 /** The size of a thread's young generation. With a larger one, V8 collects less often and pauses for many milliseconds. */
 const YOUNG_MB = 24;
 /** The pause before delivery resumes to an actor whose inbox is full. It has enough work to do meanwhile. */
-const FULL_MS = 1;
+const FULL_INBOX_PAUSE_MS = 1;
 
 export interface AgentHostsOptions {
   /** Returns the current agent numbers of a host. */
@@ -122,7 +122,12 @@ export class AgentHosts {
   #sink: Sink | null = null;
   #isClosing = false;
 
-  private constructor(options: AgentHostsOptions, bus: SocketHub, starts: readonly HostState['start'][], settle: () => void) {
+  private constructor(
+    options: AgentHostsOptions,
+    bus: SocketHub,
+    starts: readonly HostState['start'][],
+    updateClockOffset: () => void,
+  ) {
     this.#options = options;
     this.bus = bus;
     this.columns = starts[0]!.columns;
@@ -143,7 +148,7 @@ export class AgentHosts {
       halted: '',
     }));
     this.#checkTimer = setInterval(() => {
-      settle();
+      updateClockOffset();
       this.#terminateHung();
     }, CHECK_MS);
     this.#checkTimer.unref();
@@ -157,14 +162,14 @@ export class AgentHosts {
     const ahead = new Float64Array(new SharedArrayBuffer(8));
     // The threads compute host time (the embedded clock) as the machine's monotonic time plus the shared offset `ahead`. Host
     // time is rounded down to whole milliseconds, so the largest of many readings is the most exact offset.
-    const read = (): number => clock.now() - machineMs();
-    const settle = (): void => {
-      const seen = read();
+    const readClockOffset = (): number => clock.now() - machineMs();
+    const updateClockOffset = (): void => {
+      const seen = readClockOffset();
       // The offset only increases, because host time never goes back.
       if (seen > ahead[0]!) ahead[0] = seen;
     };
-    ahead[0] = read();
-    for (const until = machineMs() + 3; machineMs() < until;) settle();
+    ahead[0] = readClockOffset();
+    for (const until = machineMs() + 3; machineMs() < until;) updateClockOffset();
     const members = admitAll(hosts, crypto, clock.now());
     mkdirSync(socketHome(), { recursive: true, mode: 0o700 });
     const path = join(socketHome(), `mesh-${process.pid}-${(opened += 1)}.sock`);
@@ -172,7 +177,7 @@ export class AgentHosts {
       identity: createSocketIdentity(members[0]!, crypto),
       path,
       now: () => clock.now(),
-      onUndelivered: ({ type }, { reason, detail }) => all.#undelivered({ type, reason, detail, count: 1 }),
+      onUndelivered: ({ type }, { reason, detail }) => supervisor.#undelivered({ type, reason, detail, count: 1 }),
     });
     await bus.listen();
     const columns = agentColumns(classOf.length);
@@ -181,12 +186,12 @@ export class AgentHosts {
       const pulse = new Int32Array(new SharedArrayBuffer(4 * Object.keys(PULSE).length));
       return { index: host + 1, admitted: members[host + 1]!, socket: path, columns, pulse, classOf, work, ahead };
     });
-    const all = new AgentHosts(options, bus, starts, settle);
+    const supervisor = new AgentHosts(options, bus, starts, updateClockOffset);
     try {
-      await Promise.all(all.#hosts.map((state) => all.#start(state)));
-      return all;
+      await Promise.all(supervisor.#hosts.map((state) => supervisor.#start(state)));
+      return supervisor;
     } catch (error) {
-      await all.close();
+      await supervisor.close();
       throw error;
     }
   }
@@ -206,7 +211,7 @@ export class AgentHosts {
     for (const agent of agents) Atomics.store(this.columns.held, agent, 1);
     for (const { worker } of this.#hosts) worker?.postMessage({ do: 'halted' } satisfies ParentMessage);
     const busy = agents.filter((agent) => this.goesOn(agent));
-    if (busy.length > 0) setTimeout(() => this.#endHalted(), HALTED_MS).unref();
+    if (busy.length > 0) setTimeout(() => this.#terminateHalted(), HALT_GRACE_MS).unref();
     return busy;
   }
 
@@ -267,12 +272,12 @@ export class AgentHosts {
     const sink = (this.#sink = new Sink(count, actor));
     this.bus.attach(to, (envelope, _pull, received = envelope) => {
       const isTaken = sink.take(received);
-      if (!isTaken) setTimeout(() => this.bus.resume(to), FULL_MS);
+      if (!isTaken) setTimeout(() => this.bus.resume(to), FULL_INBOX_PAUSE_MS);
       return isTaken;
     });
     for (const { host, worker } of this.#hosts) {
-      const own = Math.floor(((host + 1) * count) / hosts) - Math.floor((host * count) / hosts);
-      const order: ParentMessage = { do: 'traffic', mix, count: own, perSecond: perSecond / hosts, to, withinMs };
+      const hostCount = Math.floor(((host + 1) * count) / hosts) - Math.floor((host * count) / hosts);
+      const order: ParentMessage = { do: 'traffic', mix, count: hostCount, perSecond: perSecond / hosts, to, withinMs };
       worker?.postMessage(order);
     }
     const late = new AbortController();
@@ -290,7 +295,7 @@ export class AgentHosts {
   async close(): Promise<void> {
     this.#isClosing = true;
     clearInterval(this.#checkTimer);
-    const gone = this.#hosts.map(async ({ worker, again }) => {
+    const exits = this.#hosts.map(async ({ worker, again }) => {
       if (again !== null) clearTimeout(again);
       if (worker === null) return;
       const exited = once(worker, 'exit');
@@ -299,7 +304,7 @@ export class AgentHosts {
       await exited;
       clearTimeout(late);
     });
-    await Promise.all(gone);
+    await Promise.all(exits);
     await this.bus.close();
   }
 
@@ -358,7 +363,7 @@ export class AgentHosts {
               ? `its event loop was blocked for ${HUNG_MS / 1_000} s`
               : `its thread exited with code ${code}`;
         if (!isUp) reject(new Error(why));
-        if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(state, why, hung && errorText === '');
+        if (!this.#isClosing && (isUp || incarnation > 1)) this.#onThreadExit(state, why, hung && errorText === '');
       });
     });
   }
@@ -369,11 +374,11 @@ export class AgentHosts {
   }
 
   /** Reports a thread's exit along with the agent that caused it, if that is known, and schedules the restart. */
-  #ended(state: HostState, why: string, wasBlocked: boolean): void {
+  #onThreadExit(state: HostState, why: string, wasBlocked: boolean): void {
     const found = wasBlocked ? findCulprit(state.suspects) : readSuspect(state.start.pulse);
     const culprit = state.halted === '' ? found : null; // a halt is not the agent's fault
     if (culprit !== null) this.#poison.add(poisonKey(culprit.agent, culprit.textHash));
-    state.deaths = performance.now() - state.startedAt > STEADY_MS ? 1 : state.deaths + 1;
+    state.deaths = performance.now() - state.startedAt > STABLE_RUN_MS ? 1 : state.deaths + 1;
     this.#options.onEnded({ host: state.host, why, agent: culprit?.agent ?? null });
     const wait = state.deaths === 1 ? 0 : backoffMs(state.deaths - 2, RESTART_MS, RESTART_MS_MAX);
     state.again = setTimeout(() => {
@@ -383,7 +388,7 @@ export class AgentHosts {
   }
 
   /** Terminates the threads in which a halted agent's module call is still running. */
-  #endHalted(): void {
+  #terminateHalted(): void {
     for (const state of this.#hosts) {
       const agent = this.#options.agentsOn(state.host).find((each) => this.columns.held[each] !== 0 && this.goesOn(each));
       if (agent === undefined) continue;

@@ -37,7 +37,7 @@ import type { Work } from './work.ts';
 
 const SLICE_MS = 1;
 /** Agents started between two reads of the clock. With the simplest work they take 10 us. */
-const AT_ONCE = 256;
+const AGENTS_PER_CLOCK_READ = 256;
 /** If the gate has not fired this long after T, this thread commits instead. A healthy gate fires within 1 ms. */
 const GATE_LATE_MS = 5;
 /** The most agents at work at once. Further ones wait in order. */
@@ -160,10 +160,10 @@ export class AgentRows {
   readonly #jobSince = new Float64Array(JOBS_MAX);
   readonly #free: number[] = [];
   readonly #unreported = new Set<Table>();
-  #jobs = 0;
+  #jobNumbersUsed = 0;
   #ids = 0;
-  #isTurning = false;
-  #isTicking = false;
+  #isSliceScheduled = false;
+  #isReportScheduled = false;
   #wakeAt = Infinity;
 
   constructor(options: RowsOptions) {
@@ -224,7 +224,7 @@ export class AgentRows {
         table.epoch = message.epoch;
         table.target = message.target;
         this.#arm(table);
-      } else if (message.action === 'ABORT') this.#end(table);
+      } else if (message.action === 'ABORT') this.#endTable(table);
       else if (message.action === 'STAND_DOWN') this.#standDown(table, message);
     }
     if (message.action === 'ABORT')
@@ -271,7 +271,7 @@ export class AgentRows {
   }
 
   /** Whether the row's agent is dead or halted, or has been since it was instructed. */
-  #isOut({ agent: agents, state }: Table, row: number): boolean {
+  #isStopped({ agent: agents, state }: Table, row: number): boolean {
     const agent = agents[row]!;
     return this.alive[agent] === 0 || this.held[agent] !== 0 || state[row] === STOPPED;
   }
@@ -281,7 +281,7 @@ export class AgentRows {
     if (this.#options.module !== null) return this.#options.module.calls.inHand(max);
     const now = this.#options.now();
     const jobs: number[] = [];
-    for (let job = 0; job < this.#jobs; job++) if (this.#jobTable[job] !== null) jobs.push(job);
+    for (let job = 0; job < this.#jobNumbersUsed; job++) if (this.#jobTable[job] !== null) jobs.push(job);
     jobs.sort((a, b) => this.#jobSince[a]! - this.#jobSince[b]!);
     return jobs.slice(0, max).map((job) => {
       const { operation, payload, agent } = this.#jobTable[job]!;
@@ -361,10 +361,10 @@ export class AgentRows {
   }
 
   #scheduleSlice(): void {
-    if (this.#isTurning) return;
-    this.#isTurning = true;
+    if (this.#isSliceScheduled) return;
+    this.#isSliceScheduled = true;
     this.#options.soon(() => {
-      this.#isTurning = false;
+      this.#isSliceScheduled = false;
       this.#runSlice();
     });
   }
@@ -373,30 +373,30 @@ export class AgentRows {
   #runSlice(): void {
     const { now } = this.#options;
     const until = now() + SLICE_MS;
-    this.#timers.advance(now(), (job) => this.#finish(job, null, null));
-    let hasFreeSlot = true;
-    while (hasFreeSlot && this.#queue.length > 0 && now() < until) {
+    this.#timers.advance(now(), (job) => this.#finishJob(job, null, null));
+    let hasFreeJob = true;
+    while (hasFreeJob && this.#queue.length > 0 && now() < until) {
       const table = this.#queue[0]!;
-      const atOnce = table.isCalling ? 1 : AT_ONCE;
-      for (let i = 0; hasFreeSlot && i < atOnce && table.next < table.size && !table.isOver; i++) {
-        hasFreeSlot = this.#begin(table, table.next);
-        if (hasFreeSlot) table.next += 1;
+      const atOnce = table.isCalling ? 1 : AGENTS_PER_CLOCK_READ;
+      for (let i = 0; hasFreeJob && i < atOnce && table.next < table.size && !table.isOver; i++) {
+        hasFreeJob = this.#startRow(table, table.next);
+        if (hasFreeJob) table.next += 1;
       }
       if (table.next < table.size && !table.isOver) continue;
       this.#queue.shift();
       this.#scheduleReport(table);
     }
     // Without a free job number, the next job that finishes resumes the queue.
-    if (hasFreeSlot && this.#queue.length > 0) this.#scheduleSlice();
+    if (hasFreeJob && this.#queue.length > 0) this.#scheduleSlice();
     this.#wake();
   }
 
   /** Starts a row's work. Returns false if `JOBS_MAX` jobs are already running. */
-  #begin(table: Table, row: number): boolean {
+  #startRow(table: Table, row: number): boolean {
     const agent = table.agent[row]!;
     // A broadcast is delivered however late; other work is not started after its time limit.
     if (table.isCalling && table.told === null && this.#options.now() >= callDeadline(table)) table.state[row] = STOPPED;
-    if (this.#isOut(table, row)) {
+    if (this.#isStopped(table, row)) {
       this.depth[agent]! -= 1;
       return true;
     }
@@ -405,15 +405,15 @@ export class AgentRows {
       // The broadcast does not build on the agent's context. If the agent already has this broadcast, it is a duplicate and the
       // agent is ready. Any other context is a conflict.
       const isKnown = this.context[agent] === table.told.after;
-      this.#ready(table, row, 0, 0, '', isKnown ? null : divergenceConflict(table.told, this.context[agent]!));
+      this.#markReady(table, row, 0, 0, '', isKnown ? null : divergenceConflict(table.told, this.context[agent]!));
       return true;
     }
-    const takes = work.ms(agent, table.weight);
-    if (takes === 0 && !table.isCalling) {
-      this.#ready(table, row, 0, 0, this.#answer(table, agent), null);
+    const workMs = work.ms(agent, table.weight);
+    if (workMs === 0 && !table.isCalling) {
+      this.#markReady(table, row, 0, 0, this.#syntheticAnswer(table, agent), null);
       return true;
     }
-    const job = this.#free.pop() ?? (this.#jobs < JOBS_MAX ? this.#jobs++ : -1);
+    const job = this.#free.pop() ?? (this.#jobNumbersUsed < JOBS_MAX ? this.#jobNumbersUsed++ : -1);
     if (job === -1) return false;
     this.#jobTable[job] = table;
     this.#jobRow[job] = row;
@@ -421,7 +421,7 @@ export class AgentRows {
     table.state[row] = AT_WORK;
     table.open += 1;
     if (table.isCalling) this.#call(job, table, row);
-    else this.#timers.arm(job, now() + takes);
+    else this.#timers.arm(job, now() + workMs);
     return true;
   }
 
@@ -430,7 +430,7 @@ export class AgentRows {
     const { operation, verb, payload, told, to } = table;
     const agent = table.agent[row]!;
     const finish = (answer: string, conflict: Refusal | null): void => {
-      this.#finish(job, answer, conflict);
+      this.#finishJob(job, answer, conflict);
       this.#scheduleSlice();
     };
     module!.deliveries
@@ -443,7 +443,7 @@ export class AgentRows {
         context: this.context[agent]!,
         at: table.isImmediate ? null : table.target,
         deadline: () => callDeadline(table),
-        isStopped: () => (table.isOver && told?.isAgain === true) || this.#isOut(table, row),
+        isStopped: () => (table.isOver && told?.isAgain === true) || this.#isStopped(table, row),
         onSkipped: (error, text, context) =>
           conflictReports(operation, to, [{ agent, context, ...errorToConflict(error, text) }]).forEach(say),
       })
@@ -457,7 +457,7 @@ export class AgentRows {
   }
 
   /** Ends a job and marks its row as ready. `answer` is null for synthetic work, and `conflict` is set if the call failed. */
-  #finish(job: number, answer: string | null, conflict: Refusal | null): void {
+  #finishJob(job: number, answer: string | null, conflict: Refusal | null): void {
     const table = this.#jobTable[job]!;
     const row = this.#jobRow[job]!;
     const since = this.#jobSince[job]!;
@@ -465,17 +465,17 @@ export class AgentRows {
     this.#free.push(job);
     table.open -= 1;
     const agent = table.agent[row]!;
-    if (table.isOver || this.#isOut(table, row)) {
+    if (table.isOver || this.#isStopped(table, row)) {
       this.depth[agent] = Math.max(0, this.depth[agent]! - 1);
       return this.#scheduleReport(table); // it may have been the table's last open row
     }
     const wait = Math.max(0, Math.round((since - table.heardAt[row]!) * 1_000));
     const service = Math.max(0, Math.round((this.#options.now() - since) * 1_000));
-    this.#ready(table, row, wait, service, answer ?? this.#answer(table, agent), conflict);
+    this.#markReady(table, row, wait, service, answer ?? this.#syntheticAnswer(table, agent), conflict);
     this.#scheduleReport(table);
   }
 
-  #ready(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: Refusal | null): void {
+  #markReady(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: Refusal | null): void {
     this.depth[table.agent[row]!]! -= 1;
     table.ready.push({ row, waitUs, serviceUs, answer, conflict });
     if (conflict !== null) table.state[row] = CONFLICT_REPORTED;
@@ -487,16 +487,16 @@ export class AgentRows {
   }
 
   /** A synthetic agent answers a question with its context hash. */
-  #answer({ verb, payload }: Table, agent: number): string {
+  #syntheticAnswer({ verb, payload }: Table, agent: number): string {
     return verb === 'observe' && !isProbe(payload) ? contextText(this.context[agent]!) : '';
   }
 
   #scheduleReport(table: Table): void {
     this.#unreported.add(table);
-    if (this.#isTicking) return;
-    this.#isTicking = true;
+    if (this.#isReportScheduled) return;
+    this.#isReportScheduled = true;
     this.#options.later(() => {
-      this.#isTicking = false;
+      this.#isReportScheduled = false;
       const unreported = [...this.#unreported];
       this.#unreported.clear();
       for (const each of unreported) {
@@ -548,7 +548,9 @@ export class AgentRows {
     // Compare-and-swap, because the gate's thread may be committing the same rows.
     const late = table.late
       .splice(0)
-      .filter((row) => !this.#isOut(table, row) && Atomics.compareExchange(table.state, row, PARKED, COMMIT_REPORTED) === PARKED);
+      .filter(
+        (row) => !this.#isStopped(table, row) && Atomics.compareExchange(table.state, row, PARKED, COMMIT_REPORTED) === PARKED,
+      );
     for (const row of late) table.offUs[row] = Math.round((now() - table.target) * 1_000);
     this.#completeCommits(table, late);
     Atomics.sub(committing, 0, 1);
@@ -585,7 +587,7 @@ export class AgentRows {
         const owner = table.owner[row]!;
         if (!asked.has(owner)) continue;
         if (table.state[row] === COMMIT_REPORTED) rows.push(row);
-        if (table.state[row] === COMMIT_REPORTED || (!table.isOver && !this.#isOut(table, row))) idle.delete(owner);
+        if (table.state[row] === COMMIT_REPORTED || (!table.isOver && !this.#isStopped(table, row))) idle.delete(owner);
       }
       this.#reportCommitted(table, rows);
     }
@@ -615,10 +617,10 @@ export class AgentRows {
 
   #endIfDone(table: Table): void {
     const isDone = table.hasFired && table.open === 0 && table.next >= table.size && table.ready.length === 0;
-    if (isDone && !table.isOver) this.#end(table);
+    if (isDone && !table.isOver) this.#endTable(table);
   }
 
-  #end(table: Table): void {
+  #endTable(table: Table): void {
     table.isOver = true;
     this.#tables.delete(table.id);
     this.#finished.push(table);

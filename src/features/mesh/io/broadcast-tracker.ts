@@ -31,15 +31,15 @@ export class BroadcastTracker {
     progress.open += 1;
     const run = async (): Promise<unknown> => {
       let context = before;
-      const next = texts.map((text) => (context = nextContext(context, text)));
-      const from = next.indexOf(progress.context) + 1;
+      const contextsAfter = texts.map((text) => (context = nextContext(context, text)));
+      const firstUndelivered = contextsAfter.indexOf(progress.context) + 1;
       // The recorded progress is not in this chain of texts, so it was never committed; start from `before`.
-      if (from === 0) progress.context = before;
+      if (firstUndelivered === 0) progress.context = before;
       let answer: unknown;
-      for (let at = from; at < texts.length; at++) {
+      for (let at = firstUndelivered; at < texts.length; at++) {
         // oxlint-disable-next-line no-await-in-loop -- in their order
         answer = await program(texts[at]!, progress.context);
-        progress.context = next[at]!;
+        progress.context = contextsAfter[at]!;
       }
       return answer;
     };

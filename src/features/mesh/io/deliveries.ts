@@ -77,12 +77,12 @@ export class Deliveries {
   }
 
   /** Calls the module once, with some fields of its argument overridden. `graceMs` is the wait after its signal is aborted. */
-  async #call(delivery: Delivery, own: Partial<AgentCall>, deadline: () => number, graceMs: number): Promise<string> {
+  async #call(delivery: Delivery, overrides: Partial<AgentCall>, deadline: () => number, graceMs: number): Promise<string> {
     const { agent, operation, verb, payload, context, at } = delivery;
     const controller = new AbortController();
     const { signal } = controller;
-    const time = at === null || own.replay === true ? {} : { at };
-    const call = { agent, verb, ...payloadFields(payload), ...time, context, leftOut: 0, replay: false, signal, ...own };
+    const time = at === null || overrides.replay === true ? {} : { at };
+    const call = { agent, verb, ...payloadFields(payload), ...time, context, leftOut: 0, replay: false, signal, ...overrides };
     const program = this.#program;
     try {
       return await this.#calls.run(

@@ -16,7 +16,7 @@ export const PARKED = 1;
 export const COMMITTED = 2;
 
 /** Agents committed between two reads of the clock. They take less than a microsecond. */
-const AT_ONCE = 32;
+const AGENTS_PER_CLOCK_READ = 32;
 
 /**
  * Commits every parked row whose agent is not halted (`held`, by agent number), and records `off()` as its offset from the target
@@ -26,7 +26,7 @@ export function commitParked({ agent, state, offUs }: Columns, held: Uint8Array,
   let [committed, offNow] = [0, 0];
   for (let row = 0; row < state.length; row++) {
     if (state[row] !== PARKED || held[agent[row]!] !== 0) continue;
-    if (committed % AT_ONCE === 0) offNow = off();
+    if (committed % AGENTS_PER_CLOCK_READ === 0) offNow = off();
     offUs[row] = offNow;
     if (Atomics.compareExchange(state, row, PARKED, COMMITTED) === PARKED) committed += 1;
   }
@@ -100,10 +100,10 @@ export class Gate {
   }
 
   async close(): Promise<void> {
-    const gone = new Promise((resolve) => this.#worker.once('exit', resolve));
+    const exited = new Promise((resolve) => this.#worker.once('exit', resolve));
     this.#worker.ref();
     this.#post(null);
-    await gone;
+    await exited;
   }
 
   #post(message: unknown): void {

@@ -96,14 +96,14 @@ export type HostThreadMessage =
   | { readonly undelivered: readonly Undelivered[] };
 
 const HEARTBEAT_MS = 1_000;
-const SOON_MS = 5;
+const EARLY_HEARTBEAT_MS = 5;
 const LAG_SAMPLE_MS = 5;
 /** The factor by which the reported event loop lag (`wakeLateUs`) decays with each heartbeat. */
-const WAKE_LATE_KEPT = 0.7;
+const LAG_DECAY = 0.7;
 /** Message ids remembered, about a minute's worth, so that a duplicate after a reconnect is not carried out twice. */
-const KNOWN_MAX = 65_536;
+const SEEN_IDS_MAX = 65_536;
 /** Benchmark messages sent per event loop turn, which fill one frame. */
-const AT_ONCE = 256;
+const MESSAGES_PER_TURN = 256;
 
 const start = workerData as HostStart;
 const port = parentPort!;
@@ -133,7 +133,7 @@ const spoke = new SocketSpoke({
   onUndelivered: ({ type }, refusal) => countUndelivered(undelivered, { type, ...refusal, count: 1 }),
 });
 
-function say<T>(contract: Contract<T>, audience: string, data: T, priority: 0 | 1 | 2): void {
+function sendMessage<T>(contract: Contract<T>, audience: string, data: T, priority: 0 | 1 | 2): void {
   sent += 1;
   spoke.send(
     makeEnvelope(contract, data, { id: ids.next(), source: me, audience, subject: '', time: Math.floor(now()), priority }),
@@ -147,11 +147,11 @@ const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
   // Commits change the agents' contexts; report them promptly, because restarted agents are restored to match their peers.
   heartbeatSoon();
 });
-const shared = {
+const sharedOptions = {
   columns: start.columns,
   now,
   say({ contract, to, data }: HostReport): void {
-    say(contract as Contract<typeof data>, to, data, 1);
+    sendMessage(contract as Contract<typeof data>, to, data, 1);
     // A module's agents can commit without the gate, so the early heartbeat with their new contexts is also triggered here.
     if (module !== null && contract === mesh.CommittedEvent) heartbeatSoon();
   },
@@ -161,7 +161,7 @@ const shared = {
 };
 const module = work.call === null ? null : hostModule(work.call);
 const rows: AgentRows = new AgentRows({
-  ...shared,
+  ...sharedOptions,
   agents: start.agents,
   work,
   module,
@@ -169,13 +169,13 @@ const rows: AgentRows = new AgentRows({
   gate,
   machineAhead: () => -start.ahead[0]!,
 });
-const twoPhase = module && work.actions ? new TwoPhase({ ...shared, actions: work.actions, calls: module.calls }) : null;
+const twoPhase = module && work.actions ? new TwoPhase({ ...sharedOptions, actions: work.actions, calls: module.calls }) : null;
 
 /** Sets up the calls to the user's module. An agent whose code throws outside a call is stopped and reported to the parent. */
 function hostModule(program: AgentProgram): { readonly calls: ModuleCalls; readonly deliveries: Deliveries } {
   const poison = new Set(start.poison);
   const calls = new ModuleCalls({
-    ...shared,
+    ...sharedOptions,
     runAs: trackOrigins((origin) => {
       start.pulse[PULSE.agent] = origin === null ? 0 : origin.agent + 1;
       start.pulse[PULSE.textHash] = origin?.textHash ?? 0;
@@ -196,12 +196,12 @@ function stop(matches: (agent: number) => boolean, why: string): void {
   twoPhase?.drop(matches, why);
 }
 
-const known = new KeyTable(KNOWN_MAX);
+const seenIds = new KeyTable(SEEN_IDS_MAX);
 const hashPair = new Int32Array(2);
 /** Whether this message id is seen for the first time. Ids are remembered, as hashes, until their message expires. */
 function isNew({ id, time, ttl }: Envelope): boolean {
   hashKey([start.index, 1], id, hashPair);
-  return known.add(hashPair[0]!, hashPair[1]!, time + ttl, Math.floor(now())) === 'added';
+  return seenIds.add(hashPair[0]!, hashPair[1]!, time + ttl, Math.floor(now())) === 'added';
 }
 
 /** By coordinator: the timestamp of its last heartbeat (`at`), and when that arrived (`heard`). */
@@ -231,7 +231,7 @@ function handleEnvelope(envelope: Envelope): void {
       if (!mesh.RestoreIntent.check(data)) return;
       restore(data);
       heartbeatSoon();
-      return say(
+      return sendMessage(
         mesh.RestoredEvent,
         hostPart(source),
         { id: data.id, agents: data.agents, context: data.agents.map((agent) => rows.context[agent]!), failed: [] },
@@ -264,7 +264,7 @@ function restore(request: mesh.Restore): void {
 /** Acknowledges a durable message, which stays in its sender's outbox until then. */
 function acknowledge({ type, id, source }: Envelope): void {
   if (type === mesh.RestoreIntent.type || type === mesh.AdoptIntent.type)
-    say(between.Ack, hostPart(source), { acks: [{ id, refusal: null, result: null }] }, 0);
+    sendMessage(between.Ack, hostPart(source), { acks: [{ id, refusal: null, result: null }] }, 0);
 }
 
 /** Strips the actor's name from an address of the form `host:<realm>/<host>/<actor>`. */
@@ -284,7 +284,7 @@ function heartbeatSoon(): void {
   setTimeout(() => {
     isHeartbeatScheduled = false;
     if (heartbeat()) heartbeatSoon();
-  }, SOON_MS);
+  }, EARLY_HEARTBEAT_MS);
 }
 
 /**
@@ -327,7 +327,7 @@ function heartbeat(): boolean {
       alive: bits,
       ...changed,
     };
-    say(mesh.HostStateReport, coordinator, data, 0);
+    sendMessage(mesh.HostStateReport, coordinator, data, 0);
   }
   return changed.index.length === mesh.ROWS_MAX;
 }
@@ -338,9 +338,9 @@ async function traffic({ mix, count, perSecond, to, withinMs }: Extract<ParentMe
   const kinds = interleaveKinds(mix);
   for (let sentCount = 0; sentCount < count && now() < began + withinMs;) {
     const due = perSecond === 0 ? count : Math.min(count, Math.ceil(((now() - began) * perSecond) / 1_000));
-    for (const until = Math.min(due, sentCount + AT_ONCE); sentCount < until && !spoke.pressured(to); sentCount++) {
+    for (const until = Math.min(due, sentCount + MESSAGES_PER_TURN); sentCount < until && !spoke.pressured(to); sentCount++) {
       const { contract, data } = kinds.next().value;
-      say(contract, to, data(sentCount, rows.agents[sentCount % rows.agents.length]!, Math.floor(now())), 2);
+      sendMessage(contract, to, data(sentCount, rows.agents[sentCount % rows.agents.length]!, Math.floor(now())), 2);
     }
     // oxlint-disable-next-line no-await-in-loop -- the loop has other things to do between two frames
     await new Promise(
@@ -375,7 +375,7 @@ port.on('message', (order: ParentMessage) => {
     case 'traffic':
       return void traffic(order);
     case 'close':
-      clearInterval(beating);
+      clearInterval(heartbeatTimer);
       if (module !== null) stop(() => true, 'the mesh was closed');
       spoke.close();
       void gate.close().then(() => port.close());
@@ -386,10 +386,10 @@ spoke.attach(me, (envelope) => {
   handleEnvelope(envelope);
   return true;
 });
-const beating = setInterval(() => {
+const heartbeatTimer = setInterval(() => {
   Atomics.add(start.pulse, PULSE.beats, 1);
   const lateUs = Math.round(beatLag.percentile(99) / 1e3 - LAG_SAMPLE_MS * 1e3);
-  wakeLateUs = Math.max(0, lateUs, Math.round(WAKE_LATE_KEPT * wakeLateUs));
+  wakeLateUs = Math.max(0, lateUs, Math.round(LAG_DECAY * wakeLateUs));
   beatLag.reset();
   heartbeat();
   if (undelivered.size > 0) port.postMessage({ undelivered: [...undelivered.values()] } satisfies HostThreadMessage);

@@ -99,12 +99,12 @@ const MIXES: Readonly<Record<Mix, readonly (readonly [Kind, share: number])[]>> 
 /** Yields the message kinds of a mix endlessly, evenly interleaved by their shares (smooth weighted round-robin). */
 export function* interleaveKinds(mix: Mix): Generator<Kind, never> {
   const kinds = MIXES[mix];
-  const all = kinds.reduce((sum, [, share]) => sum + share, 0);
-  const due = kinds.map(() => 0);
+  const totalShare = kinds.reduce((sum, [, share]) => sum + share, 0);
+  const credit = kinds.map(() => 0);
   for (;;) {
-    for (const [i, [, share]] of kinds.entries()) due[i]! += share;
-    const next = due.indexOf(Math.max(...due));
-    due[next]! -= all;
+    for (const [i, [, share]] of kinds.entries()) credit[i]! += share;
+    const next = credit.indexOf(Math.max(...credit));
+    credit[next]! -= totalShare;
     yield kinds[next]![0];
   }
 }
@@ -146,13 +146,13 @@ export class Sink {
   readonly #refused = new Map<string, Undelivered>();
   readonly #contracts = new Map([answer, task, heartbeat, summary].map(({ contract }) => [contract.type, contract]));
   readonly #actor: TrafficActor | null;
-  #taken = 0;
-  #open: number;
+  #accepted = 0;
+  #remaining: number;
   #beganMs = 0;
   #lastMs = 0;
 
   constructor(count: number, actor: TrafficActor | null = null) {
-    this.#open = count;
+    this.#remaining = count;
     this.#actor = actor;
     this.all = new Promise((resolve) => (this.#done = resolve));
   }
@@ -165,7 +165,9 @@ export class Sink {
       this.#check(envelope);
       return true;
     }
-    const refusal = this.#actor(envelope, (late) => (late === null ? this.#take() : this.refuse({ type, ...late, count: 1 })));
+    const refusal = this.#actor(envelope, (laterRefusal) =>
+      laterRefusal === null ? this.#countAccepted() : this.refuse({ type, ...laterRefusal, count: 1 }),
+    );
     if (refusal?.reason === 'overloaded') return false;
     if (refusal !== null) this.refuse({ type, ...refusal, count: 1 });
     return true;
@@ -177,11 +179,11 @@ export class Sink {
       const detail = contract?.explain(data).join(', ') ?? 'nobody here knows it';
       return this.refuse({ type, reason: 'invalid', detail, count: 1 });
     }
-    this.#take();
+    this.#countAccepted();
   }
 
-  #take(): void {
-    this.#taken += 1;
+  #countAccepted(): void {
+    this.#accepted += 1;
     this.#settle(1);
   }
 
@@ -192,12 +194,12 @@ export class Sink {
 
   get traffic(): Traffic {
     const tookMs = Math.max(1, this.#lastMs - this.#beganMs);
-    return { taken: this.#taken, perSecond: (1_000 * this.#taken) / tookMs, refused: [...this.#refused.values()] };
+    return { taken: this.#accepted, perSecond: (1_000 * this.#accepted) / tookMs, refused: [...this.#refused.values()] };
   }
 
   #settle(messages: number): void {
     this.#lastMs = performance.now();
-    this.#open -= messages;
-    if (this.#open <= 0) this.#done();
+    this.#remaining -= messages;
+    if (this.#remaining <= 0) this.#done();
   }
 }

@@ -47,7 +47,7 @@ type Outcome = 'committed' | 'failed' | 'aborted' | 'missed' | 'refused';
 
 /** One agent's part in an operation. */
 interface Part extends CallRequest {
-  readonly action: Action;
+  readonly action: HostOperation;
   /** When the instruction arrived. `forwardUs` is how long it took to arrive, in microseconds. */
   readonly heardAt: number;
   readonly forwardUs: number;
@@ -59,7 +59,7 @@ interface Part extends CallRequest {
 }
 
 /** One operation on this host. `to` is the coordinator's address, and `told` is the decoded payload of a mesh-wide broadcast. */
-interface Action {
+interface HostOperation {
   readonly order: mesh.Prepare;
   readonly to: string;
   readonly told: DecodedBroadcast | null;
@@ -79,12 +79,12 @@ interface Action {
 
 export class TwoPhase {
   readonly #options: TwoPhaseOptions;
-  readonly #actions = new Map<string, Action>();
-  readonly #unreported = new Set<Action>();
+  readonly #actions = new Map<string, HostOperation>();
+  readonly #unreported = new Set<HostOperation>();
   /** Module calls that are due. Commits run before the other calls; within each list, the order does not matter. */
   readonly #commits: (() => void)[] = [];
-  readonly #others: (() => void)[] = [];
-  #isTurning = false;
+  readonly #otherCalls: (() => void)[] = [];
+  #isSliceScheduled = false;
 
   constructor(options: TwoPhaseOptions) {
     this.#options = options;
@@ -110,7 +110,7 @@ export class TwoPhase {
       action.parts.set(agent, part);
       action.open += 1;
       this.#options.columns.depth[agent]! += 1;
-      this.#enqueue(this.#others, () => this.#prepare(part));
+      this.#enqueue(this.#otherCalls, () => this.#prepare(part));
     }
   }
 
@@ -141,8 +141,8 @@ export class TwoPhase {
       for (const part of parts.values()) if (matches(part.agent)) this.#withdraw(part, 'missed', reason);
   }
 
-  #open(order: mesh.Prepare, to: string): Action {
-    const action: Action = {
+  #open(order: mesh.Prepare, to: string): HostOperation {
+    const action: HostOperation = {
       order,
       to,
       told: order.verb === 'sync' ? decodeBroadcast(order.payload) : null,
@@ -161,17 +161,17 @@ export class TwoPhase {
   }
 
   /** T, or the deadline of an operation that has none. */
-  #closesAt({ order, target }: Action): number {
+  #closesAt({ order, target }: HostOperation): number {
     return order.timing === 'at-once' ? target + order.window_ms : target;
   }
 
-  #arm(action: Action): void {
+  #arm(action: HostOperation): void {
     const { later, now } = this.#options;
     const { operation } = action.order; // capture only the id, so that a distant timer does not keep the parts in memory
-    later(() => this.#onTime(operation), Math.max(0, Math.ceil(this.#closesAt(action) - now())));
+    later(() => this.#onDeadline(operation), Math.max(0, Math.ceil(this.#closesAt(action) - now())));
   }
 
-  #onTime(operation: string): void {
+  #onDeadline(operation: string): void {
     const action = this.#actions.get(operation);
     if (action === undefined || action.stage === 'closed') return;
     if (this.#options.now() < this.#closesAt(action)) return this.#arm(action); // timers may fire early
@@ -184,7 +184,7 @@ export class TwoPhase {
     this.#reportSoon(action);
   }
 
-  #close(action: Action, outcome: 'aborted' | 'missed', why: string): void {
+  #close(action: HostOperation, outcome: 'aborted' | 'missed', why: string): void {
     action.stage = 'closed';
     const reason = new Cancelled(why);
     for (const part of action.parts.values()) this.#withdraw(part, outcome, reason);
@@ -196,18 +196,18 @@ export class TwoPhase {
     const { actions, calls, columns, now } = this.#options;
     const { action, agent } = part;
     if (part.state !== 'preparing') return;
-    if (action.stage === 'closed' || now() >= this.#closesAt(action) || this.#isOut(agent)) return this.#end(part, 'missed');
+    if (action.stage === 'closed' || now() >= this.#closesAt(action) || this.#isStopped(agent)) return this.#end(part, 'missed');
     const since = now();
-    const ready = (refusal: Refusal | null): void => {
+    const reportPrepared = (refusal: Refusal | null): void => {
       const waitUs = Math.max(0, Math.round((since - part.heardAt) * 1_000));
       action.ready.push({ part, waitUs, serviceUs: Math.round((now() - since) * 1_000) });
       this.#reportSoon(action);
       if (refusal === null) return;
-      this.#log(part, refusal);
+      this.#addConflict(part, refusal);
       this.#end(part, 'refused');
     };
     const context = columns.context[agent]!;
-    if (action.told !== null && !buildsOn(action.told, context)) return ready(divergenceConflict(action.told, context));
+    if (action.told !== null && !buildsOn(action.told, context)) return reportPrepared(divergenceConflict(action.told, context));
     const request = { ...part, deadline: () => this.#closesAt(action), graceMs: PREPARE_GRACE_MS };
     calls
       .run(
@@ -222,13 +222,13 @@ export class TwoPhase {
           part.state = 'prepared';
           if (now() >= this.#closesAt(action))
             return this.#withdraw(part, 'missed', new Cancelled('the agent was not prepared in time'));
-          ready(null);
+          reportPrepared(null);
           if (action.order.timing === 'at-once') this.#enqueue(this.#commits, () => this.#commit(part));
         },
         (error: unknown) => {
           if (part.state !== 'preparing') return;
-          if (error instanceof Cancelled || this.#isOut(agent) || now() >= this.#closesAt(action)) this.#end(part, 'missed');
-          else ready(errorToConflict(error, part.text));
+          if (error instanceof Cancelled || this.#isStopped(agent) || now() >= this.#closesAt(action)) this.#end(part, 'missed');
+          else reportPrepared(errorToConflict(error, part.text));
         },
       );
   }
@@ -241,7 +241,7 @@ export class TwoPhase {
       part.state = 'prepared';
       this.#withdraw(part, 'missed', new Cancelled(`agent/${agent} was stopped`));
     };
-    if (this.#isOut(agent)) return skip();
+    if (this.#isStopped(agent)) return skip();
     part.state = 'ending';
     let isCalled = false;
     const commit = (waitingOn: AgentCall['waitingOn']): unknown => {
@@ -258,7 +258,7 @@ export class TwoPhase {
       },
       (error: unknown) => {
         if (!isCalled) return skip(); // halted at the last moment
-        this.#log(part, errorToConflict(`commit failed: ${errorMessage(error)}`, part.text));
+        this.#addConflict(part, errorToConflict(`commit failed: ${errorMessage(error)}`, part.text));
         this.#end(part, 'failed');
       },
     );
@@ -273,7 +273,7 @@ export class TwoPhase {
     const isPrepared = part.state === 'prepared';
     if (isPrepared) part.state = 'ending';
     else this.#end(part, 'missed');
-    this.#enqueue(this.#others, () => {
+    this.#enqueue(this.#otherCalls, () => {
       this.#options.calls.abort(part, reason);
       if (isPrepared) void this.#abort(part).then(() => this.#end(part, outcome));
     });
@@ -286,7 +286,7 @@ export class TwoPhase {
     try {
       await calls.run({ ...this.#finalCallRequest(part), isCleanup: true }, abort, () => null);
     } catch (error) {
-      this.#log(part, errorToConflict(`abort failed: ${errorMessage(error)}`, part.text));
+      this.#addConflict(part, errorToConflict(`abort failed: ${errorMessage(error)}`, part.text));
     }
   }
 
@@ -312,12 +312,12 @@ export class TwoPhase {
     };
   }
 
-  #isOut(agent: number): boolean {
+  #isStopped(agent: number): boolean {
     const { alive, held } = this.#options.columns;
     return alive[agent] === 0 || held[agent] !== 0;
   }
 
-  #log({ action, agent }: Part, refusal: Refusal): void {
+  #addConflict({ action, agent }: Part, refusal: Refusal): void {
     action.conflicts.push({ agent, context: this.#options.columns.context[agent]!, ...refusal });
     this.#reportSoon(action);
   }
@@ -335,23 +335,23 @@ export class TwoPhase {
 
   #enqueue(queue: (() => void)[], call: () => void): void {
     queue.push(call);
-    if (!this.#isTurning) this.#scheduleSlice();
+    if (!this.#isSliceScheduled) this.#scheduleSlice();
   }
 
   #scheduleSlice(): void {
     const { soon, now } = this.#options;
-    this.#isTurning = true;
+    this.#isSliceScheduled = true;
     soon(() => {
       for (const until = now() + SLICE_MS; now() < until;) {
-        const call = this.#commits.pop() ?? this.#others.pop();
-        if (call === undefined) return void (this.#isTurning = false);
+        const call = this.#commits.pop() ?? this.#otherCalls.pop();
+        if (call === undefined) return void (this.#isSliceScheduled = false);
         call();
       }
       this.#scheduleSlice();
     });
   }
 
-  #reportSoon(action: Action): void {
+  #reportSoon(action: HostOperation): void {
     const { later } = this.#options;
     if (this.#unreported.has(action)) return;
     this.#unreported.add(action);
@@ -363,7 +363,7 @@ export class TwoPhase {
     }, TICK_MS);
   }
 
-  #report(action: Action): void {
+  #report(action: HostOperation): void {
     const { say, onAnswers } = this.#options;
     const { order, to } = action;
     const { operation, epoch } = order;
@@ -393,16 +393,20 @@ export class TwoPhase {
     }
   }
 
-  #reportOutcomes({ order: { operation, epoch }, to }: Action, parts: readonly Part[], more: Partial<mesh.Committed> = {}): void {
-    const having = (outcome: Outcome): number[] => parts.flatMap(({ state, agent }) => (state === outcome ? [agent] : []));
+  #reportOutcomes(
+    { order: { operation, epoch }, to }: HostOperation,
+    parts: readonly Part[],
+    more: Partial<mesh.Committed> = {},
+  ): void {
+    const agentsWith = (outcome: Outcome): number[] => parts.flatMap(({ state, agent }) => (state === outcome ? [agent] : []));
     const data: mesh.Committed = {
       operation,
       epoch,
-      agents: having('committed'),
+      agents: agentsWith('committed'),
       off_us: parts.flatMap(({ state, offUs }) => (state === 'committed' ? [offUs] : [])),
-      failed: having('failed'),
-      aborted: having('aborted'),
-      missed: having('missed'),
+      failed: agentsWith('failed'),
+      aborted: agentsWith('aborted'),
+      missed: agentsWith('missed'),
       ...more,
     };
     this.#options.say({ contract: mesh.CommittedEvent, to, data });

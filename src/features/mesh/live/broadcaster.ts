@@ -61,9 +61,9 @@ export class Broadcaster {
 
   snapshot(): AgentSnapshot {
     const { context, done } = this.#parts.hosts.columns;
-    const own = (column: Uint32Array): string => toBase64(column.subarray(0, this.#size));
+    const encodeColumn = (column: Uint32Array): string => toBase64(column.subarray(0, this.#size));
     const { context: all, kept, leftOut } = this.#history;
-    return { agents: this.#size, context: all, contexts: own(context), done: own(done), said: kept, leftOut };
+    return { agents: this.#size, context: all, contexts: encodeColumn(context), done: encodeColumn(done), said: kept, leftOut };
   }
 
   async broadcast(text: string, options: AskOptions = {}): Promise<Told> {
@@ -78,7 +78,7 @@ export class Broadcaster {
   }
 
   get behind(): number {
-    return this.#behind().length;
+    return this.#agentsBehind().length;
   }
 
   /** Catches agents up as soon as `thawed` resolves, ahead of any later broadcast. */
@@ -151,13 +151,13 @@ export class Broadcaster {
       await new Promise((resolve) => void setTimeout(resolve, RECOVERY_POLL_MS).unref());
   }
 
-  #enqueue<T>(act: () => Promise<T>): Promise<T> {
-    const done = this.#queue.then(act);
+  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+    const done = this.#queue.then(task);
     this.#queue = done.catch(() => {}); // the caller gets the error through `done`
     return done;
   }
 
-  #behind(): readonly number[] {
+  #agentsBehind(): readonly number[] {
     const { places, hosts, picture } = this.#parts;
     const { context, alive, held } = hosts.columns;
     const behind: number[] = [];
@@ -170,16 +170,16 @@ export class Broadcaster {
   }
 
   /**
-   * Replays missed broadcasts to the agents that are behind. With `again`, it also retries those that could not be reached last
+   * Replays missed broadcasts to the agents that are behind. With `retriesUnreachable`, it also retries those that could not be reached last
    * time. An agent in `healed` whose context is not in the history starts again from the empty context.
    */
-  async #deliverMissed(again = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
-    if (again) this.#unreachable.clear();
+  async #deliverMissed(retriesUnreachable = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
+    if (retriesUnreachable) this.#unreachable.clear();
     const { context } = this.#parts.hosts.columns;
     const isKnown = (each: number): boolean => each === this.#history.context || this.#history.missedBy(each) !== null;
     for (const agent of healed) if (!isKnown(context[agent]!)) context[agent] = 0;
     // Agents that are in a module call are left for a later catch-up.
-    const reachable = this.#behind().filter((agent) => !this.#unreachable.has(agent));
+    const reachable = this.#agentsBehind().filter((agent) => !this.#unreachable.has(agent));
     const behind = reachable.filter((agent) => !this.#parts.hosts.isBusy(agent));
     if (behind.length < reachable.length) this.#catchUpSoon();
     const replays = [...Map.groupBy(behind, (agent) => context[agent]!)].flatMap(([agentContext, agents]) => {

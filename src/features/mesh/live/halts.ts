@@ -30,10 +30,10 @@ export class Halts {
   /** The id of a halt order that covers part of the target, or null. */
   heldBy(target: string): string | null {
     const agents = new Set(agentsIn(this.#parts.places, target));
-    const holds = [...this.#orders].find(([, each]) =>
+    const coveringOrder = [...this.#orders].find(([, each]) =>
       agentsIn(this.#parts.places, each.target).some((agent) => agents.has(agent)),
     );
-    return holds?.[0] ?? null;
+    return coveringOrder?.[0] ?? null;
   }
 
   /** Obeys the orders in the halt record at `path`, such as `skein halt sector/7`. */
@@ -57,12 +57,12 @@ export class Halts {
       // Halt the threads first, so that nothing commits while the freeze is on its way to the mesh actor.
       const busy = isHalt ? [...hosts.halt(agents)] : [];
       apply('freeze', target);
-      const [idle, more] = [agents.length - busy.length, busy.slice(NAMED_MAX)];
+      const [idle, unnamedBusy] = [agents.length - busy.length, busy.slice(NAMED_MAX)];
       const names = busy.slice(0, NAMED_MAX).map((agent) => `agent/${agent}`);
       for (const [i, name] of names.entries()) interrupted.set(name, [busy[i]!]);
-      if (more.length > 0) {
-        names.push(`${more.length} more running for ${id}`);
-        interrupted.set(names.at(-1)!, more);
+      if (unnamedBusy.length > 0) {
+        names.push(`${unnamedBusy.length} more running for ${id}`);
+        interrupted.set(names.at(-1)!, unnamedBusy);
       }
       return [...(idle === 0 ? [] : [`${idle} agents of ${target}`]), ...names];
     };
@@ -71,14 +71,14 @@ export class Halts {
       const ended = orders.get(id);
       if (ended === undefined) return;
       orders.delete(id);
-      const left = [...orders.values()];
-      const held = targetMask(
+      const remainingOrders = [...orders.values()];
+      const stillHalted = targetMask(
         this.#parts.places,
-        left.flatMap(({ target, isHalt }) => (isHalt ? [target] : [])),
+        remainingOrders.flatMap(({ target, isHalt }) => (isHalt ? [target] : [])),
       );
       apply('thaw', ended.target);
-      for (const { target } of left) apply('freeze', target);
-      if (ended.isHalt) hosts.release(agentsIn(this.#parts.places, ended.target).filter((agent) => held[agent] === 0));
+      for (const { target } of remainingOrders) apply('freeze', target);
+      if (ended.isHalt) hosts.release(agentsIn(this.#parts.places, ended.target).filter((agent) => stillHalted[agent] === 0));
     };
     this.#halts = watchHalts(
       { path, who: 'mesh', scopes: ['mesh'] },

@@ -61,13 +61,13 @@ export class Jobs {
   }
 
   alarm(detail: string): Promise<Job | string> {
-    const minutes = PERSON_MINUTES * 60_000;
-    return this.#assign({ text: detail, capability: 'judgment', everybody: true, scopes: [], answer_by: Date.now() + minutes });
+    const limitMs = PERSON_MINUTES * 60_000;
+    return this.#assign({ text: detail, capability: 'judgment', everybody: true, scopes: [], answer_by: Date.now() + limitMs });
   }
 
   /** Waits for the job and any later pipeline stages, and returns the final result. */
   async finished(job: number): Promise<Job> {
-    const ended = await this.#ended(job);
+    const ended = await this.#waitForEnd(job);
     const next = await this.stageAfter(job);
     if (next === null) return ended;
     const { result, jobs } = next;
@@ -91,10 +91,12 @@ export class Jobs {
 
   /** Puts a person on call. Each person occupies one agent of class F, the class reserved for people. */
   async onCall(person: Omit<mesh.OnCall, 'agent' | 'offset_min'>): Promise<Json> {
-    const taken = await this.people();
-    const own = taken.find(({ name }) => name === person.name)?.agent;
-    const seats = agentsIn(this.#parts.places, 'class/F').filter((seat) => !taken.some(({ agent }) => agent === seat));
-    const agent = own ?? seats[0];
+    const people = await this.people();
+    const own = people.find(({ name }) => name === person.name)?.agent;
+    const freeAgents = agentsIn(this.#parts.places, 'class/F').filter(
+      (candidate) => !people.some(({ agent }) => agent === candidate),
+    );
+    const agent = own ?? freeAgents[0];
     if (agent === undefined) return { refused: 'every class F slot is taken; add one with: skein mesh add 1 --class F' };
     return this.#parts.root.say(mesh.OnCallIntent, { ...person, agent, offset_min: offsetMinutes() });
   }
@@ -117,7 +119,7 @@ export class Jobs {
     const next = (answer: string): Promise<Begun> => this.#stage(text, `${capability} said:\n${answer}`, rest, options);
     const [job] = outcome.jobs;
     if (job === undefined) return next(outcome.result.answers[0]?.answer ?? '');
-    const after = this.#ended(job.job).then(({ state, answer }) => (state === 'done' ? next(answer) : null));
+    const after = this.#waitForEnd(job.job).then(({ state, answer }) => (state === 'done' ? next(answer) : null));
     after.catch(() => {}); // reported through `stageAfter`
     this.#stageAfter.set(job.job, after);
     if (this.#stageAfter.size > STAGES_KEPT) this.#stageAfter.delete(this.#stageAfter.keys().next().value!);
@@ -157,11 +159,11 @@ export class Jobs {
     return 'refused' in done ? done.refused : (await this.job(done.job))!;
   }
 
-  async #ended(job: number): Promise<Job> {
+  async #waitForEnd(job: number): Promise<Job> {
     const end = this.#parts.jobs.of(job);
-    const now = await this.job(job);
-    if (now === null) throw new InvalidOptionError(`job ${job} does not exist`);
-    return now.ended_at === null ? end : now;
+    const current = await this.job(job);
+    if (current === null) throw new InvalidOptionError(`job ${job} does not exist`);
+    return current.ended_at === null ? end : current;
   }
 
   #query<A>(question: JobQuery): Promise<A> {

@@ -10,7 +10,7 @@ import { operationTiming } from './timing.ts';
 /** Every operation reports a result within this time, whatever happens to it. */
 const RESULT_MS_MAX = 60_000;
 /** How long an operation may stay queued while the mesh is degraded. Crashed agents are normally back within 5 s. */
-const WAITS_MS = 10_000;
+const QUEUE_MS_MAX = 10_000;
 /** The name of operations that replay a broadcast to agents that missed it. */
 export const CATCH_UP = 'catch-up';
 
@@ -43,26 +43,26 @@ export class Operations {
     const operation = `${name}-${randomBytes(6).toString('hex')}`;
     const { promise, resolve } = Promise.withResolvers<mesh.Result>();
     waiting.set(operation, resolve);
-    const timer = Promise.withResolvers<never>();
-    timer.promise.catch(() => {}); // it can reject while `root.say` is still sending the request, before anything awaits it
+    const interruption = Promise.withResolvers<never>();
+    interruption.promise.catch(() => {}); // it can reject while `root.say` is still sending the request, before anything awaits it
     answers.open(operation, (answer) => {
       try {
-        void Promise.resolve(options.onAnswer?.(answer)).catch(timer.reject);
+        void Promise.resolve(options.onAnswer?.(answer)).catch(interruption.reject);
       } catch (error) {
-        timer.reject(error);
+        interruption.reject(error);
       }
     });
     // An unknown strategy has no phases here, and is rejected when the request is sent.
     const phases = stages?.length ?? resolveStrategy({ strategy })?.phases.length ?? 1;
-    const within = RESULT_MS_MAX + untilT(at) + phases * ((timing.window_ms ?? 0) + (timing.timeout_ms ?? 0));
+    const timeLimitMs = RESULT_MS_MAX + untilT(at) + phases * ((timing.window_ms ?? 0) + (timing.timeout_ms ?? 0));
     const timeout = setTimeout(
       () =>
-        timer.reject(
+        interruption.reject(
           new TimeoutError(
-            `operation ${operation} reported no result within ${Math.round(within / 1000)} s; check: skein status mesh`,
+            `operation ${operation} reported no result within ${Math.round(timeLimitMs / 1000)} s; check: skein status mesh`,
           ),
         ),
-      Math.min(within, TIMER_MS_MAX),
+      Math.min(timeLimitMs, TIMER_MS_MAX),
     );
     try {
       await root.say(mesh.BeginIntent, {
@@ -70,7 +70,7 @@ export class Operations {
         strategy,
         verb,
         payload: options.data === undefined ? payload : { ...payload, data: JSON.stringify(options.data) },
-        waits_ms: WAITS_MS,
+        waits_ms: QUEUE_MS_MAX,
         ...timing,
         ...(stages === undefined ? {} : { stages: stages.map((each) => [{ capability: each }]) }),
         ...(where === undefined ? {} : { where }),
@@ -80,9 +80,9 @@ export class Operations {
         ...(lateCost === undefined ? {} : { late_cost: lateCost }),
         ...(approvedBy === undefined ? {} : { approved_by: approvedBy }),
       });
-      const result = await Promise.race([timer.promise, promise, failed, this.#closed.promise]);
+      const result = await Promise.race([interruption.promise, promise, failed, this.#closed.promise]);
       hosts.flushAnswers();
-      await Promise.race([timer.promise, Promise.resolve()]); // `onAnswer` may have thrown on the answers that were just flushed
+      await Promise.race([interruption.promise, Promise.resolve()]); // `onAnswer` may have thrown on the answers that were just flushed
       return {
         result: module === null ? result : { ...result, answers: answers.grouped(operation, strategy === 'pipeline') },
         picture: picture.operation(operation),

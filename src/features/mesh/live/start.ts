@@ -75,7 +75,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   const shape = shapeForAgents(agents);
   const me = meshAddress(0);
   // The expected work time by agent class; a user's module has none, and its time is learned from real calls.
-  const usual = usualMs(work) ?? usualMs('none')!;
+  const expectedWorkMs = usualMs(work) ?? usualMs('none')!;
   const layout: MeshLayout = {
     shape,
     classCounts: defaultClassCounts(agents),
@@ -83,7 +83,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     regions: [me],
     treeMs: treeMs(),
     skills: skillsWith(Object.keys(programs)),
-    expected: { forwardMs: usual.map(() => FORWARD_MS), serviceMs: usual },
+    expected: { forwardMs: expectedWorkMs.map(() => FORWARD_MS), serviceMs: expectedWorkMs },
     hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
   };
   const places = new MeshPlacement(layout);
@@ -115,11 +115,11 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   const waiting = new Map<string, (result: mesh.Result) => void>();
   const picture = new MeshMonitor(places);
   const cost = new RootCost();
-  const wholeAnswer = (phase: string): string | null => {
+  const fullStageAnswer = (phase: string): string | null => {
     hosts.flushAnswers();
     return answers.ofStage(phase);
   };
-  const stageAnswer = hosts.module === null ? undefined : wholeAnswer;
+  const stageAnswer = hosts.module === null ? undefined : fullStageAnswer;
   const jobs = new JobWaiters();
   const failed = Promise.withResolvers<never>();
   failed.promise.catch(() => {}); // reported to callers that await a result
@@ -197,8 +197,8 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
 
 /** Estimated round trip from the root to every host (p99.9), scaled by the machine's load. */
 function treeMs(): number {
-  const each = machineLoad() / availableParallelism();
-  return Math.round(Math.min(TREE_MS_MAX, TREE_MS * Math.max(1, each)));
+  const loadPerCore = machineLoad() / availableParallelism();
+  return Math.round(Math.min(TREE_MS_MAX, TREE_MS * Math.max(1, loadPerCore)));
 }
 
 /**
@@ -218,8 +218,8 @@ function shapeForAgents(agents: number): Shape {
 /** The capabilities of each class. Those that no class has by default go to class C (long-running agents). */
 export function skillsWith(capabilities: readonly string[]): MeshLayout['skills'] & {} {
   const known = new Set(SKILLS.flatMap((each) => each.map(({ capability }) => capability)));
-  const more = capabilities.filter((each) => !known.has(each)).map((capability) => ({ capability }));
-  return SKILLS.map((each, agentClass) => (CLASSES[agentClass] === 'C' ? [...each, ...more] : each));
+  const extraCapabilities = capabilities.filter((each) => !known.has(each)).map((capability) => ({ capability }));
+  return SKILLS.map((each, agentClass) => (CLASSES[agentClass] === 'C' ? [...each, ...extraCapabilities] : each));
 }
 
 /** Notifies callers when a job ends. */

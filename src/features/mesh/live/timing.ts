@@ -37,26 +37,26 @@ export function operationTiming(
 ): Timing {
   const { at, windowMs, timeoutMs, minutes, quorum, hedge = false } = options;
   const isTask = defaultStrategy === 'direct' || defaultStrategy === 'pipeline';
-  const limit = timeoutMs ?? (minutes === undefined ? undefined : taskMs(minutes));
+  const timeLimitMs = timeoutMs ?? (minutes === undefined ? undefined : taskMs(minutes));
   // If `parallel` is only the method's default strategy, use the standard commit window instead of that strategy's wide one.
-  const standard = options.strategy === undefined && defaultStrategy === 'parallel' ? WINDOW_MS : undefined;
-  const window = windowMs ?? (isTask ? (limit ?? taskMs()) : standard);
-  const timed: Timing = {
+  const defaultWindowMs = options.strategy === undefined && defaultStrategy === 'parallel' ? WINDOW_MS : undefined;
+  const window = windowMs ?? (isTask ? (timeLimitMs ?? taskMs()) : defaultWindowMs);
+  const base: Timing = {
     ...(window === undefined ? {} : { window_ms: window }),
     ...(quorum === undefined ? {} : { quorum: typeof quorum === 'number' ? { ppm: Math.floor(1e6 * quorum + 1e-6) } : quorum }),
   };
-  if (module === null) return timed;
+  if (module === null) return base;
   if (module.twoPhase && command !== 'observe' && (!isTask || at !== undefined))
-    return { ...timed, hedge: 0, timing: at === undefined ? 'decided-open' : 'decided', timeout_ms: limit ?? PREPARE_MS };
-  if (at !== undefined) return { ...timed, hedge: 0 };
+    return { ...base, hedge: 0, timing: at === undefined ? 'decided-open' : 'decided', timeout_ms: timeLimitMs ?? PREPARE_MS };
+  if (at !== undefined) return { ...base, hedge: 0 };
   const budget = hedge === false ? 0 : hedge === true ? HEDGE_BUDGET : (hedge.budget ?? HEDGE_BUDGET);
   // How long to wait for the remaining agents after the quorum: not at all if the caller set a quorum, until the time limit
   // (undefined) if the caller set a limit, and otherwise for the default grace period.
-  const grace = quorum === undefined ? (limit === undefined ? (GRACE_MS[command] ?? GRACE_MS_MIN) : undefined) : 0;
+  const grace = quorum === undefined ? (timeLimitMs === undefined ? (GRACE_MS[command] ?? GRACE_MS_MIN) : undefined) : 0;
   return {
-    ...timed,
+    ...base,
     timing: 'at-once',
-    window_ms: isTask ? window! : (limit ?? Math.max(windowMs ?? 0, command === 'observe' ? QUESTION_MS : FAN_OUT_MS)),
+    window_ms: isTask ? window! : (timeLimitMs ?? Math.max(windowMs ?? 0, command === 'observe' ? QUESTION_MS : FAN_OUT_MS)),
     hedge: Math.floor(1_000 * budget),
     ...(grace === undefined ? {} : { grace_ms: grace }),
   };

@@ -15,11 +15,11 @@ const COLD_MS = 200;
 const COLD_AGENT_MS = 0.015;
 
 /** Waits until every agent is running and the mesh is in its normal mode, `FULL`. Returns anyway after `GATHERED_MS_MAX`. */
-export async function untilAllReported(status: () => Promise<MeshStatus>, places: MeshPlacement): Promise<void> {
+export async function untilAllReported(status: () => Promise<MeshStatus>, placement: MeshPlacement): Promise<void> {
   for (const until = performance.now() + GATHERED_MS_MAX; performance.now() < until;) {
     // oxlint-disable-next-line no-await-in-loop -- polling
     const { active, degraded, quarantined, mode } = await status();
-    if (active + degraded + quarantined === places.topology.agents && mode === 'FULL') return;
+    if (active + degraded + quarantined === placement.topology.agents && mode === 'FULL') return;
     // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
   }
@@ -31,25 +31,25 @@ export async function untilAllReported(status: () => Promise<MeshStatus>, places
  */
 export async function measureAgents(
   operations: Operations,
-  places: MeshPlacement,
+  placement: MeshPlacement,
   rounds: number,
   module: 'called' | 'skipped' | null,
 ): Promise<void> {
   const payload = module === 'skipped' ? { text: 'measure', probe: true } : { text: 'measure' };
   for (let round = 0; round < rounds; round++) {
     const isCold = module === null && round < COLD_ROUNDS;
-    const options = isCold ? { at: Date.now() + COLD_MS + Math.ceil(COLD_AGENT_MS * places.topology.agents) } : {};
+    const options = isCold ? { at: Date.now() + COLD_MS + Math.ceil(COLD_AGENT_MS * placement.topology.agents) } : {};
     // oxlint-disable-next-line no-await-in-loop -- each round uses the previous measurements
     await operations.run('observe', 'parallel', payload, options, MEASURE);
   }
 }
 
 /** Waits until a trial routing query finds an agent. Returns anyway after `SETTLED_MS_MAX`. */
-export async function untilRoutable(ask: (question: MeshQuery) => Promise<RouteResult>): Promise<void> {
+export async function untilRoutable(query: (question: MeshQuery) => Promise<RouteResult>): Promise<void> {
   const route: MeshQuery = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
   for (const until = performance.now() + SETTLED_MS_MAX; performance.now() < until;) {
     // oxlint-disable-next-line no-await-in-loop -- polling
-    const found = await ask(route);
+    const found = await query(route);
     if (found.ok && found.agents.length > 0) return;
     // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));

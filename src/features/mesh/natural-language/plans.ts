@@ -9,7 +9,7 @@ import type { ChangeCall } from './calls.ts';
 import { listTargets, resolveTargets, type Topic, UnclearSentenceError } from './references.ts';
 
 /** Executes a mesh command. The `says` of its reply are the output lines, and `next` suggests a command to run next. */
-export type Run = (request: MeshCommandRequest) => Promise<MeshCommandReply>;
+export type RunCommand = (request: MeshCommandRequest) => Promise<MeshCommandReply>;
 
 export interface Plan {
   readonly says: string;
@@ -40,9 +40,9 @@ export async function inOrder(steps: readonly (() => Promise<MeshCommandReply>)[
 
 export class Planner {
   readonly #mesh: LiveMesh;
-  readonly #run: Run;
+  readonly #run: RunCommand;
 
-  constructor(mesh: LiveMesh, run: Run) {
+  constructor(mesh: LiveMesh, run: RunCommand) {
     this.#mesh = mesh;
     this.#run = run;
   }
@@ -60,8 +60,9 @@ export class Planner {
         const targets = resolveTargets(this.#mesh, topic, call.input);
         const requests = targets.map((target) => ({ verb: call.tool, target }));
         const plans = await this.#dryRun(requests);
-        const several = (): string => `${call.tool} ${listTargets(targets)}: ${pluralize(this.#count(targets), 'agent')}`;
-        const says = targets.length === 1 ? (plans[0] ?? '') : several();
+        const describeSeveral = (): string =>
+          `${call.tool} ${listTargets(targets)}: ${pluralize(this.#countAgents(targets), 'agent')}`;
+        const says = targets.length === 1 ? (plans[0] ?? '') : describeSeveral();
         return { ...this.commands(says, requests, targets), loosens: call.tool === 'thaw', isEmpty: plans.length === 0 };
       }
       case 'route_around': {
@@ -75,15 +76,18 @@ export class Planner {
         if (targets.length > 1) throw new UnclearSentenceError(`a broadcast takes one target, not ${listTargets(targets)}`);
         const target = targets[0]!;
         if (target === 'mesh') return this.commands(`tell all agents "${text}"`, [{ verb: 'broadcast', text }], targets);
-        const says = `tell ${target} (${pluralize(this.#count(targets), 'agent')}) "${text}"`;
+        const says = `tell ${target} (${pluralize(this.#countAgents(targets), 'agent')}) "${text}"`;
         return this.commands(says, [{ verb: 'broadcast', text, target }], targets);
       }
       case 'add':
-        return this.#single({ verb: 'add', count: call.input.count, target: `class/${call.input.class ?? 'A'}` }, true);
+        return this.#planSingleRequest(
+          { verb: 'add', count: call.input.count, target: `class/${call.input.class ?? 'A'}` },
+          true,
+        );
       case 'exclude':
       case 'include': {
         const { class: letter, capability } = call.input;
-        return this.#single({ verb: call.tool, target: `class/${letter}`, capability }, call.tool === 'include');
+        return this.#planSingleRequest({ verb: call.tool, target: `class/${letter}`, capability }, call.tool === 'include');
       }
       case 'cancel_job': {
         const { job } = call.input;
@@ -108,10 +112,10 @@ export class Planner {
 
   /** Returns a plan that gives the targets no more work until the operator restores them with `skein heal`. */
   routeAround(targets: readonly string[]): Plan {
-    const agents = this.#count(targets);
+    const agents = this.#countAgents(targets);
     const named = listTargets(targets);
-    const own = agents === 1 ? 'which gets no work until it is' : 'which get no work until they are';
-    const affected = targets.length === agents ? own : `whose ${count(agents)} agents get no work until they are`;
+    const singleAgentClause = agents === 1 ? 'which gets no work until it is' : 'which get no work until they are';
+    const affected = targets.length === agents ? singleAgentClause : `whose ${count(agents)} agents get no work until they are`;
     const act = async (): Promise<MeshCommandReply> => {
       await Promise.all(targets.map((target) => this.#mesh.operate({ action: 'route-around', target })));
       return {
@@ -129,7 +133,7 @@ export class Planner {
    * agent gets the job.
    */
   reassign(jobs: readonly number[]): Plan {
-    const one = async (number: number): Promise<MeshCommandReply> => {
+    const reassignJob = async (number: number): Promise<MeshCommandReply> => {
       const job = await this.#mesh.job(number);
       if (job?.agent == null || job.ended_at !== null) return { ok: false, says: [{ text: `job ${number} has already ended` }] };
       await this.#mesh.cancel(number);
@@ -140,7 +144,7 @@ export class Planner {
     const act = async (): Promise<MeshCommandReply> => {
       const answers: MeshCommandReply[] = [];
       // oxlint-disable-next-line no-await-in-loop -- each is routed after the previous agent was excluded
-      for (const job of jobs) answers.push(await one(job));
+      for (const job of jobs) answers.push(await reassignJob(job));
       return { ok: answers.some(({ ok }) => ok), says: answers.flatMap(({ says }) => says), next: 'skein mesh jobs' };
     };
     const says = `take ${jobs.length === 1 ? 'job' : 'jobs'} ${jobs.join(', ')} away and give ${jobs.length === 1 ? 'it' : 'them'} to other agents`;
@@ -148,7 +152,7 @@ export class Planner {
   }
 
   /** Returns the plan for one request. The second argument becomes `Plan.loosens`. */
-  async #single(request: MeshCommandRequest, loosens: boolean): Promise<Plan> {
+  async #planSingleRequest(request: MeshCommandRequest, loosens: boolean): Promise<Plan> {
     const [says = ''] = await this.#dryRun([request]);
     return { ...this.commands(says, [request], []), loosens };
   }
@@ -165,7 +169,7 @@ export class Planner {
   }
 
   /** Counts the distinct agents in the targets. */
-  #count(targets: readonly string[]): number {
+  #countAgents(targets: readonly string[]): number {
     const agents = new Set<number>();
     for (const target of targets) {
       const own = this.#mesh.agentsOf(target);

@@ -25,13 +25,13 @@ export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }
   const expand = (names: readonly string[]): string[] => [...new Set(names.flatMap((name) => resolvePronoun(name, topic)))];
   const chosen = expand(targets);
   if (except === undefined) return chosen;
-  const spared = expand(except);
+  const excepted = expand(except);
   const all = chosen.includes('mesh') ? mesh.sectors.map((_, sector) => `sector/${sector}`) : chosen;
-  if (![...all, ...spared].every((target) => target.startsWith('sector/')))
+  if (![...all, ...excepted].every((target) => target.startsWith('sector/')))
     throw new UnclearSentenceError('only whole sectors can be excepted, from the mesh or from other sectors');
-  const stray = spared.find((target) => !all.includes(target));
+  const stray = excepted.find((target) => !all.includes(target));
   if (stray !== undefined) throw new UnclearSentenceError(`the exception ${stray} is not part of ${listTargets(chosen)}`);
-  const left = all.filter((target) => !spared.includes(target));
+  const left = all.filter((target) => !excepted.includes(target));
   if (left.length === 0) throw new UnclearSentenceError('the exceptions leave no target');
   if (left.length > TARGETS_MAX)
     throw new UnclearSentenceError(`that leaves ${left.length} sectors; a sentence can name ${TARGETS_MAX}`);
@@ -47,13 +47,14 @@ function resolvePronoun(name: string, { targets, agents }: Topic): readonly stri
 
 /** Lists the targets. Three or more consecutive ones are shortened to a range: `sector/0, sector/2 to sector/99`. */
 export function listTargets(targets: readonly string[]): string {
-  const follows = (i: number): boolean => targets[i] !== undefined && targets[i] === targets[i - 1]?.replace(/\d+$/, next);
+  const isConsecutive = (i: number): boolean =>
+    targets[i] !== undefined && targets[i] === targets[i - 1]?.replace(/\d+$/, increment);
   return targets
-    .map((target, i) => (follows(i) && follows(i + 1) ? '' : target))
+    .map((target, i) => (isConsecutive(i) && isConsecutive(i + 1) ? '' : target))
     .join(', ')
     .replaceAll(/(?:, ){2,}/g, ' to ');
 }
 
-function next(digits: string): string {
+function increment(digits: string): string {
   return String(Number(digits) + 1);
 }

@@ -31,7 +31,7 @@ const TELL = `(?:(?:tell|inform|notify) ${T}|let (?<u>${TARGETS}) know)`;
 const POLITE = "(?:(?:please|now|just|also|let's|go ahead and|i want to|i'd like to|(?:can|could|would|will) you),? )*";
 const TAIL = '(?:,? (?:please|(?:right |for )?now|thanks))*';
 
-function whole(source: string): RegExp {
+function wholeClausePattern(source: string): RegExp {
   return new RegExp(`^${POLITE}(?:${source})$`.replaceAll("'", "['\u2019]"), 'is');
 }
 
@@ -40,7 +40,7 @@ function whole(source: string): RegExp {
  * group names.
  */
 function rules(forms: readonly string[], call: Rule[1]): Rule[] {
-  return forms.map((form) => [whole(`(?:${form})${TAIL}`), call]);
+  return forms.map((form) => [wholeClausePattern(`(?:${form})${TAIL}`), call]);
 }
 
 const targets = ({ t }: Groups, absent = 'mesh'): string[] => (t === undefined ? [absent] : targetsIn(t));
@@ -179,8 +179,8 @@ export function matchClause(clause: string): Call | null {
  */
 const THAT = ' that(?! (?:is|are|was|were|has|have|had|can|cannot|does|do|did|failed|missed|runs?)\\b)[:,]?';
 const UNQUOTED = [
-  whole(`${TELL}(?:${THAT}|:| (?<not>not )?to|(?= (?:the|we|our|there)\\b\\S* \\S+ \\S)) (?<text>[^"\u201c]+)`),
-  whole(`(?:broadcast|announce)(?: to ${T})?(?:${THAT}|:) (?<text>[^"\u201c]+)`),
+  wholeClausePattern(`${TELL}(?:${THAT}|:| (?<not>not )?to|(?= (?:the|we|our|there)\\b\\S* \\S+ \\S)) (?<text>[^"\u201c]+)`),
+  wholeClausePattern(`(?:broadcast|announce)(?: to ${T})?(?:${THAT}|:) (?<text>[^"\u201c]+)`),
 ];
 
 /** Matches a broadcast whose message has no quotation marks and runs to the end of the sentence. */

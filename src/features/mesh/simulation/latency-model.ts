@@ -96,8 +96,8 @@ export interface Draw {
 }
 
 /** The size of the table of precomputed standard normal values. */
-const TABLE = 65_536;
-const MASK = TABLE - 1;
+const NORMAL_TABLE_SIZE = 65_536;
+const MASK = NORMAL_TABLE_SIZE - 1;
 
 export class LatencyModel {
   readonly agents: number;
@@ -122,7 +122,7 @@ export class LatencyModel {
   readonly #classOf: Uint8Array;
   readonly #sectorOf: Int32Array;
   readonly #jitter: Float32Array;
-  readonly #load: Float32Array;
+  readonly #utilisation: Float32Array;
   readonly #random: Random;
   readonly #normal: Float32Array;
 
@@ -134,13 +134,13 @@ export class LatencyModel {
     this.#classOf = topology.classOf;
     this.#sectorOf = Int32Array.from({ length: this.agents }, (_, agent) => topology.sectorOf[topology.clusterOf[agent]!]!);
     this.#random = seededRandom(seed);
-    this.#normal = Float32Array.from({ length: TABLE }, () => {
+    this.#normal = Float32Array.from({ length: NORMAL_TABLE_SIZE }, () => {
       const [u, v] = [this.#random.unit(), this.#random.unit()];
       return Math.sqrt(-2 * Math.log(1 - u)) * Math.cos(2 * Math.PI * v);
     });
     for (let i = 0; i < this.#exp.length; i++) this.#exp[i] = Math.exp(i / 2_048 - 4);
     const column = (): Float32Array => new Float32Array(this.agents);
-    [this.forwardMs, this.reverseMs, this.serviceMs, this.reportedAgeMs, this.#jitter, this.#load] = [
+    [this.forwardMs, this.reverseMs, this.serviceMs, this.reportedAgeMs, this.#jitter, this.#utilisation] = [
       column(),
       column(),
       column(),
@@ -153,18 +153,18 @@ export class LatencyModel {
     this.downUntil = new Float64Array(this.agents).fill(-1);
     this.downSince = new Float64Array(this.agents).fill(-1);
     for (let agent = 0; agent < this.agents; agent++) {
-      const c = this.#classOf[agent]!;
-      if (c === HUMAN) continue;
-      const [low, high] = LATENCY_MODEL.roundTripMs[c]!;
+      const agentClass = this.#classOf[agent]!;
+      if (agentClass === HUMAN) continue;
+      const [low, high] = LATENCY_MODEL.roundTripMs[agentClass]!;
       const trip = low + this.#random.unit() * (high - low);
       const share = Math.min(0.8, Math.max(0.2, 0.5 + LATENCY_MODEL.forwardShareSpread * this.#gauss()));
       this.forwardMs[agent] = trip * share;
       this.reverseMs[agent] = trip * (1 - share);
-      this.#jitter[agent] = LATENCY_MODEL.jitterShare[c]! * this.#spread(LATENCY_MODEL.jitterSpreadOfAgents);
-      this.serviceMs[agent] = BASELINE_SERVICE_MS[c]! * this.#spread(LATENCY_MODEL.serviceSpreadOfAgents);
-      this.#load[agent] =
+      this.#jitter[agent] = LATENCY_MODEL.jitterShare[agentClass]! * this.#logNormal(LATENCY_MODEL.jitterSpreadOfAgents);
+      this.serviceMs[agent] = BASELINE_SERVICE_MS[agentClass]! * this.#logNormal(LATENCY_MODEL.serviceSpreadOfAgents);
+      this.#utilisation[agent] =
         LATENCY_MODEL.utilisation[0] + this.#random.unit() * (LATENCY_MODEL.utilisation[1] - LATENCY_MODEL.utilisation[0]);
-      this.depth[agent] = this.#depthDraw(agent);
+      this.depth[agent] = this.#drawDepth(agent);
       if (this.#random.chance(LATENCY_MODEL.downShare)) this.#markDown(agent, -this.#random.unit() * LATENCY_MODEL.downMs);
     }
   }
@@ -177,14 +177,14 @@ export class LatencyModel {
     this.#round += 1;
     this.now = this.#round * LATENCY_MODEL.roundMs;
     this.weight = LATENCY_MODEL.weights[this.#random.below(LATENCY_MODEL.weights.length)]!;
-    this.tokens = this.#tokensDraw();
-    const [young, old] = LATENCY_MODEL.depthAgeMs;
+    this.tokens = this.#drawTokens();
+    const [ageMinMs, ageMaxMs] = LATENCY_MODEL.depthAgeMs;
     for (let agent = 0; agent < this.agents; agent++) {
       if (this.#classOf[agent] === HUMAN) continue;
-      this.reportedDepth[agent] = this.#depthDraw(agent);
-      this.reportedAgeMs[agent] = young + this.#random.unit() * (old - young);
-      const isOther = !this.#random.chance(this.#fastExp(-this.reportedAgeMs[agent]! / LATENCY_MODEL.queueRelaxMs));
-      this.depth[agent] = isOther ? this.#depthDraw(agent) : this.reportedDepth[agent]!;
+      this.reportedDepth[agent] = this.#drawDepth(agent);
+      this.reportedAgeMs[agent] = ageMinMs + this.#random.unit() * (ageMaxMs - ageMinMs);
+      const hasDepthChanged = !this.#random.chance(this.#fastExp(-this.reportedAgeMs[agent]! / LATENCY_MODEL.queueRelaxMs));
+      this.depth[agent] = hasDepthChanged ? this.#drawDepth(agent) : this.reportedDepth[agent]!;
       if (this.#random.chance(LATENCY_MODEL.routeJumpShare)) this.forwardMs[agent]! *= 0.7 + 0.7 * this.#random.unit();
       if (
         this.deaths &&
@@ -214,29 +214,30 @@ export class LatencyModel {
    * class D its tokens.
    */
   draw(agent: number, units: number, into: Draw): void {
-    const c = this.#classOf[agent]!;
-    const slow = 1 + LATENCY_MODEL.slowShare * Math.sin((this.#round / 200 + this.#sectorOf[agent]! / 100) * 2 * Math.PI);
-    let forward = this.forwardMs[agent]! * slow;
+    const agentClass = this.#classOf[agent]!;
+    const networkFactor =
+      1 + LATENCY_MODEL.slowShare * Math.sin((this.#round / 200 + this.#sectorOf[agent]! / 100) * 2 * Math.PI);
+    let forward = this.forwardMs[agent]! * networkFactor;
     const scale = this.forwardMs[agent]! * this.#jitter[agent]!;
     forward += scale * Math.abs(this.#gauss());
     if (this.#random.chance(LATENCY_MODEL.tailShare))
       forward += scale * (1 - this.#random.unit()) ** (-1 / LATENCY_MODEL.tailShape);
     if (this.#random.chance(LATENCY_MODEL.redeliveredShare)) forward += LATENCY_MODEL.redeliveredMs;
-    const level = this.serviceMs[agent]!;
-    const sigma = LATENCY_MODEL.serviceSpread[c]!;
+    const baseServiceMs = this.serviceMs[agent]!;
+    const sigma = LATENCY_MODEL.serviceSpread[agentClass]!;
     let service =
-      (level * (1 + LATENCY_MODEL.weightSlope[c]! * (c === 3 ? 0 : units)) +
-        (c === 3 ? units * LATENCY_MODEL.prefillMsPerToken : 0)) *
-      this.#spread(sigma);
-    if (this.#random.chance(LATENCY_MODEL.stragglerShare[c]!))
+      (baseServiceMs * (1 + LATENCY_MODEL.weightSlope[agentClass]! * (agentClass === 3 ? 0 : units)) +
+        (agentClass === 3 ? units * LATENCY_MODEL.prefillMsPerToken : 0)) *
+      this.#logNormal(sigma);
+    if (this.#random.chance(LATENCY_MODEL.stragglerShare[agentClass]!))
       service *=
         LATENCY_MODEL.stragglerTimes[0] +
         this.#random.unit() * (LATENCY_MODEL.stragglerTimes[1] - LATENCY_MODEL.stragglerTimes[0]);
-    if (this.#random.chance(LATENCY_MODEL.coldShare[c]!)) service += LATENCY_MODEL.coldMs[c]!;
+    if (this.#random.chance(LATENCY_MODEL.coldShare[agentClass]!)) service += LATENCY_MODEL.coldMs[agentClass]!;
     const depth = this.depth[agent]!;
     let wait = 0;
-    if (depth > 0) wait = level * this.#random.unit() * this.#spread(sigma);
-    if (!this.priorityLane) for (let i = 1; i < depth; i++) wait += level * this.#spread(sigma);
+    if (depth > 0) wait = baseServiceMs * this.#random.unit() * this.#logNormal(sigma);
+    if (!this.priorityLane) for (let i = 1; i < depth; i++) wait += baseServiceMs * this.#logNormal(sigma);
     into.forwardMs = forward;
     into.waitMs = wait;
     into.serviceMs = service;
@@ -269,14 +270,14 @@ export class LatencyModel {
     this.downUntil[agent] = since - LATENCY_MODEL.downMs * Math.log(1 - this.#random.unit());
   }
 
-  #depthDraw(agent: number): number {
-    const load = this.#load[agent]!;
+  #drawDepth(agent: number): number {
+    const load = this.#utilisation[agent]!;
     let depth = 0;
     while (depth < 60 && this.#random.chance(load)) depth += 1;
     return depth;
   }
 
-  #tokensDraw(): number {
+  #drawTokens(): number {
     const u = this.#random.unit();
     let i = 1;
     while (LATENCY_MODEL.tokens[i]![0] < u) i += 1;
@@ -293,7 +294,7 @@ export class LatencyModel {
   }
 
   /** Draws a log-normal factor with median 1. */
-  #spread(sigma: number): number {
+  #logNormal(sigma: number): number {
     return this.#fastExp(sigma * this.#normal[this.#random.uint32() & MASK]!);
   }
 }

@@ -118,7 +118,7 @@ export class PlannerRounds {
     if (!planned.ok) throw new Error(`no plan: ${planned.reason}`);
     const { plan } = planned;
     const T = plan.target;
-    const out: Round = {
+    const counts: Round = {
       invited: plan.invited.length,
       hits: 0,
       hits1: 0,
@@ -135,8 +135,8 @@ export class PlannerRounds {
     };
     const id = `operation ${this.#rounds++}`;
     const draw: Draw = { forwardMs: 0, waitMs: 0, serviceMs: 0 };
-    const medians = Array.from({ length: 6 }, (_, c) => estimator.ratio(c, 0.5));
-    const ratios = Array.from({ length: 6 }, (_, c) => TAUS.map((each) => estimator.ratio(c, each)));
+    const medians = Array.from({ length: 6 }, (_, agentClass) => estimator.ratio(agentClass, 0.5));
+    const ratios = Array.from({ length: 6 }, (_, agentClass) => TAUS.map((each) => estimator.ratio(agentClass, each)));
     const observation: { -readonly [K in keyof Observation]: Observation[K] } = {
       agent: 0,
       depthBucket: 0,
@@ -150,43 +150,44 @@ export class PlannerRounds {
     for (let slot = 0; slot < plan.invited.length; slot++) {
       const isSubstituted = plan.fate[slot] === SUBSTITUTED;
       const agent = isSubstituted ? plan.standby[slot]! : plan.invited[slot]!;
-      const c = classOf[agent]!;
+      const agentClass = classOf[agent]!;
       const unreachable = this.#isUnreachable();
       const isUp = !truth.isDown(agent) && !unreachable;
       let readyAt = Infinity;
       if (isUp) {
-        truth.draw(agent, units[c]!, draw);
+        truth.draw(agent, units[agentClass]!, draw);
         const total = draw.forwardMs + draw.waitMs + draw.serviceMs;
         readyAt = now + plan.sendInMs[slot]! + total;
-        const central = estimator.centralMs(agent, estimator.depthBucket(agent, now), units[c]!);
+        const centralEstimateMs = estimator.centralMs(agent, estimator.depthBucket(agent, now), units[agentClass]!);
         if (!isSubstituted) {
           const jitter = this.#jitterMs[agent]!;
           // The naive baseline: half a round trip, plus the base time scaled by payload and queue depth, plus the jitter.
-          const weight = c === 3 ? units[c]! / 1_000 : units[c]!;
+          const weight = agentClass === 3 ? units[agentClass]! / 1_000 : units[agentClass]!;
           const naiveLeadMs =
             (truth.forwardMs[agent]! + truth.reverseMs[agent]!) / 2 +
-            BASELINE_SERVICE_MS[c]! * (1 + 0.5 * weight) * (1 + 0.1 * registry.queueDepth[agent]!) +
+            BASELINE_SERVICE_MS[agentClass]! * (1 + 0.5 * weight) * (1 + 0.1 * registry.queueDepth[agent]!) +
             jitter;
-          if (Math.abs(total - naiveLeadMs) <= WINDOW_MS) out.seedHits += 1;
-          if (Math.abs(total - central * medians[c]!) <= WINDOW_MS) out.ungatedHits += 1;
-          const off = draw.forwardMs - truth.forwardMs[agent]!;
-          this.#jitterMs[agent] = Math.sqrt(0.95 * jitter * jitter + 0.05 * off * off);
+          if (Math.abs(total - naiveLeadMs) <= WINDOW_MS) counts.seedHits += 1;
+          if (Math.abs(total - centralEstimateMs * medians[agentClass]!) <= WINDOW_MS) counts.ungatedHits += 1;
+          const deviationMs = draw.forwardMs - truth.forwardMs[agent]!;
+          this.#jitterMs[agent] = Math.sqrt(0.95 * jitter * jitter + 0.05 * deviationMs * deviationMs);
         }
         for (let i = 0; i < TAUS.length; i++)
-          if (total <= central * ratios[c]![i]! * estimator.coldFactor(agent, TAUS[i]!)) this.covered[c * TAUS.length + i]! += 1;
-        this.predicted[c]! += 1;
-        out.live += 1;
+          if (total <= centralEstimateMs * ratios[agentClass]![i]! * estimator.coldFactor(agent, TAUS[i]!))
+            this.covered[agentClass * TAUS.length + i]! += 1;
+        this.predicted[agentClass]! += 1;
+        counts.live += 1;
         const inTime = total <= plan.leadMs[slot]!;
-        if (inTime) out.prepared += 1;
+        if (inTime) counts.prepared += 1;
         if (this.changed?.[agent] === 1) {
-          out.changed += 1;
-          if (!inTime) out.changedLate += 1;
+          counts.changed += 1;
+          if (!inTime) counts.changedLate += 1;
         }
         if (observes) {
-          const clockMs = LATENCY_MODEL.clockMs[c]!;
+          const clockMs = LATENCY_MODEL.clockMs[agentClass]!;
           observation.agent = agent;
           observation.depthBucket = estimator.depthBucket(agent, now);
-          observation.units = units[c]!;
+          observation.units = units[agentClass]!;
           // The one-way delay is measurable only if the clock error bound (three standard deviations) is at most a quarter of it.
           observation.forwardMs = 3 * clockMs <= draw.forwardMs / 4 ? draw.forwardMs : null;
           observation.waitMs = draw.waitMs;
@@ -200,31 +201,31 @@ export class PlannerRounds {
       let committerReady = readyAt;
       // Hedge: if the agent's report that it is ready would arrive after the hedge time, the standby is instructed too. If both
       // are ready before T, `hedgeWinner` picks the one that commits.
-      const back = truth.reverseMs[agent]! * 1.1;
-      if (!isSubstituted && readyAt + back > now + plan.hedgeInMs[slot]!) {
-        out.extra += 1;
-        const other = plan.standby[slot]!;
-        if (!truth.isDown(other) && !unreachable) {
-          truth.draw(other, units[classOf[other]!]!, draw);
+      const replyMs = truth.reverseMs[agent]! * 1.1;
+      if (!isSubstituted && readyAt + replyMs > now + plan.hedgeInMs[slot]!) {
+        counts.extra += 1;
+        const standby = plan.standby[slot]!;
+        if (!truth.isDown(standby) && !unreachable) {
+          truth.draw(standby, units[classOf[standby]!]!, draw);
           // Assume that the standby has finished the work for its own slot, which was sent a whole lead time earlier.
-          const otherReady = now + plan.hedgeInMs[slot]! + draw.forwardMs + draw.waitMs + draw.serviceMs;
+          const standbyReadyAt = now + plan.hedgeInMs[slot]! + draw.forwardMs + draw.waitMs + draw.serviceMs;
           if (
-            otherReady < T + WINDOW_MS &&
-            (committer === -1 || (otherReady < T && readyAt < T && hedgeWinner(id, slot, agent, other) === other))
+            standbyReadyAt < T + WINDOW_MS &&
+            (committer === -1 || (standbyReadyAt < T && readyAt < T && hedgeWinner(id, slot, agent, standby) === standby))
           ) {
-            committer = other;
-            committerReady = otherReady;
+            committer = standby;
+            committerReady = standbyReadyAt;
           }
         }
       }
       if (committer === -1) continue;
       const error = Math.max(committerReady - T, truth.gateErrorMs(committer));
-      if (Math.abs(error) <= WINDOW_MS) out.hits += 1;
-      if (Math.abs(error) <= 1) out.hits1 += 1;
-      if (committerReady < T) out.holdMs += T - committerReady;
-      out.held += 1;
+      if (Math.abs(error) <= WINDOW_MS) counts.hits += 1;
+      if (Math.abs(error) <= 1) counts.hits1 += 1;
+      if (committerReady < T) counts.holdMs += T - committerReady;
+      counts.held += 1;
     }
-    return out;
+    return counts;
   }
 
   rounds(count: number, options: { tau?: number; hedge?: boolean } = {}): Round {
@@ -242,7 +243,7 @@ export class PlannerRounds {
    */
   #isUnreachable(): boolean {
     const { truth } = this;
-    const lost = LATENCY_MODEL.coordinatorDown + LATENCY_MODEL.leadDown;
-    return truth.chance(lost) && truth.chance(lost);
+    const pathFailureChance = LATENCY_MODEL.coordinatorDown + LATENCY_MODEL.leadDown;
+    return truth.chance(pathFailureChance) && truth.chance(pathFailureChance);
   }
 }

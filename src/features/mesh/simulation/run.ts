@@ -78,7 +78,7 @@ function runPlanner(shape: Shape, seed: string, record: Recorder): void {
 
 function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: MeshSimulationOptions, record: Recorder): void {
   provideValidatorLibrary(schemaLibrary); // the simulated hosts validate their messages
-  let isOpen = true;
+  let needsMore = true;
   const { result } = runMesh({
     seed,
     shape,
@@ -87,24 +87,24 @@ function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: 
     lasts: START_MS + (warmUp + operations) * (OPERATION_MS_MAX + PAUSE_MS),
     eventsMax: Number.MAX_SAFE_INTEGER,
     script(world) {
-      const next = (): void => {
+      const beginNextOperation = (): void => {
         const { weight, tokens } = world.truth;
         // `share` is in thousandths of the agents. `weight` and `tokens` are the size of this round's payload.
-        world.begin({ strategy: 'pipelined', share: 999, window_ms: WINDOW_MS, weight, tokens }, (ended) => {
+        world.begin({ strategy: 'pipelined', share: 999, window_ms: WINDOW_MS, weight, tokens }, (operationResult) => {
           // Count the hits, which are commits within the window, from the simulation's own records (`world.books`) and not from
           // what the mesh reported.
-          const { hits } = world.hits(ended, WINDOW_MS);
-          const { invited = 0, extra = 0 } = ended.phases[0] ?? {};
+          const { hits } = world.hits(operationResult, WINDOW_MS);
+          const { invited = 0, extra = 0 } = operationResult.phases[0] ?? {};
           world.books.clear();
-          isOpen = record({ invited, inWindow: hits, extra, onReceipt: null });
-          if (isOpen) world.after(PAUSE_MS, next);
+          needsMore = record({ invited, inWindow: hits, extra, onReceipt: null });
+          if (needsMore) world.after(PAUSE_MS, beginNextOperation);
           else world.finish();
         });
       };
-      world.after(START_MS, next);
+      world.after(START_MS, beginNextOperation);
     },
   });
   const [violation] = result.violations;
   if (violation !== undefined) throw new InvariantError(`seed ${seed}: ${violation.checker}: ${violation.detail}`);
-  if (isOpen) throw new InvariantError(`seed ${seed}: an operation reported no result`);
+  if (needsMore) throw new InvariantError(`seed ${seed}: an operation reported no result`);
 }

@@ -143,11 +143,11 @@ export class MeshWorld implements Scenario {
     this.topology = new Topology(shape, counts);
     this.truth = new LatencyModel(this.topology, options.seed);
     // Size the arrays so that the mesh can double. An added agent uses the latency model of one of the original agents.
-    const most = 2 * this.topology.agents;
-    this.contexts = new Uint32Array(most).fill(0xc0ffee);
-    this.#revived = new Uint8Array(most);
-    this.#brokenUntil = new Float64Array(most);
-    this.#deafUntil = new Float64Array(most);
+    const agentsMax = 2 * this.topology.agents;
+    this.contexts = new Uint32Array(agentsMax).fill(0xc0ffee);
+    this.#revived = new Uint8Array(agentsMax);
+    this.#brokenUntil = new Float64Array(agentsMax);
+    this.#deafUntil = new Float64Array(agentsMax);
     const name = (kind: string, n: number): string => `host:${REALM}/${kind}${n.toString(16).padStart(10, '0')}`;
     this.layout = {
       shape,
@@ -167,14 +167,14 @@ export class MeshWorld implements Scenario {
     });
     const { layout } = this;
     for (const [n, me] of [root, ...layout.regions].entries()) {
-      this.#host(me, clocks[n], () => {
+      this.#addHost(me, clocks[n], () => {
         const actor = new MeshActor({ layout, me });
         this.#actors.set(me, actor);
         return options.plant?.room?.(actor) ?? actor;
       });
     }
     for (const [n, me] of layout.hosts.entries())
-      this.#host(me, clocks[1 + layout.regions.length + n], () => {
+      this.#addHost(me, clocks[1 + layout.regions.length + n], () => {
         const crew = this.#agentModel(me);
         const actor = new AgentActor({ layout, me, crew: options.plant?.crew?.(crew) ?? crew });
         return options.plant?.agents?.(actor) ?? actor;
@@ -193,8 +193,8 @@ export class MeshWorld implements Scenario {
 
   // ---- Methods for `MeshWorldOptions.script` ----
 
-  after(ms: Millis, what: () => void): void {
-    this.simulation.timeline.after(ms, what);
+  after(ms: Millis, action: () => void): void {
+    this.simulation.timeline.after(ms, action);
   }
 
   /** Ends the simulation. */
@@ -219,10 +219,10 @@ export class MeshWorld implements Scenario {
     return this.room().query({ ask: 'status' }) as MeshStatus;
   }
 
-  /** Starts an operation at the host `at`, and returns its id. Calls `then` with the result. */
+  /** Starts an operation at the host `at`, and returns its id. Calls `onResult` with the result. */
   begin(
     begin: Omit<mesh.Begin, 'operation' | 'verb' | 'payload'> & Partial<mesh.Begin>,
-    then?: (result: mesh.Result) => void,
+    onResult?: (result: mesh.Result) => void,
     at: string = this.layout.root,
   ): string {
     const operation = begin.operation ?? `o${(this.#nextId += 1)}`;
@@ -230,9 +230,9 @@ export class MeshWorld implements Scenario {
     const poll = (): void => {
       const result = this.room(at).query({ ask: 'result', operation }) as mesh.Result | null;
       if (result === null) return this.after(20, poll);
-      then?.(result);
+      onResult?.(result);
     };
-    if (then !== undefined) this.after(20, poll);
+    if (onResult !== undefined) this.after(20, poll);
     return operation;
   }
 
@@ -286,13 +286,21 @@ export class MeshWorld implements Scenario {
 
   end(): void {}
 
-  #host(me: string, clock: { readonly offset: Millis; readonly ppm: number } | undefined, actor: () => Actor): void {
+  #addHost(address: string, clock: { readonly offset: Millis; readonly ppm: number } | undefined, actor: () => Actor): void {
     const { simulation } = this;
     const oscillator = new Oscillator(simulation.timeline, clock?.offset ?? 0, clock?.ppm ?? 0);
-    this.#oscillators.set(me, oscillator);
-    const host = me.slice(me.indexOf('/') + 1);
-    const options = { simulation, realm: REALM, host, rooms: [actor], table: new Map(), oscillator, bus: this.network.port(me) };
-    this.hosts.set(me, new SimHost(options));
+    this.#oscillators.set(address, oscillator);
+    const host = address.slice(address.indexOf('/') + 1);
+    const options = {
+      simulation,
+      realm: REALM,
+      host,
+      rooms: [actor],
+      table: new Map(),
+      oscillator,
+      bus: this.network.port(address),
+    };
+    this.hosts.set(address, new SimHost(options));
   }
 
   #isUp(agent: number): boolean {
@@ -339,9 +347,9 @@ export class MeshWorld implements Scenario {
         else if (books.at[owner] !== 0) books.doubles += 1;
         if (this.#options.keepsSeats === true) books.seats.add(seat);
         // Convert to the root's clock, which defines T, so that a host's clock offset counts as an error too.
-        const real = at - oscillator.now() + this.now();
-        if (books.at[owner] === 0) books.at[owner] = real;
-        else books.more.push([owner, real]);
+        const rootTime = at - oscillator.now() + this.now();
+        if (books.at[owner] === 0) books.at[owner] = rootTime;
+        else books.more.push([owner, rootTime]);
       },
     };
   }
@@ -369,6 +377,6 @@ export function countOnTime({ at, more }: CommitRecords, target: Millis, windowM
   let count = 0;
   const isHit = (each: number): boolean => Math.abs(each - target) <= windowMs;
   for (const each of at) if (isHit(each)) count += 1;
-  const second = new Set(more.filter(([slot, each]) => isHit(each) && !isHit(at[slot]!)).map(([slot]) => slot));
-  return count + second.size;
+  const laterHits = new Set(more.filter(([slot, each]) => isHit(each) && !isHit(at[slot]!)).map(([slot]) => slot));
+  return count + laterHits.size;
 }

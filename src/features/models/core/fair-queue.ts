@@ -30,11 +30,11 @@ export class FairQueue<T> {
   }
 
   /** Enqueues an entry. If that exceeds the bound, evicts and returns the newest entry of the caller with the most entries. */
-  add(caller: string, one: T, work: number): T | null {
+  add(caller: string, entry: T, work: number): T | null {
     let queue = this.#queues.get(caller);
     if (queue === undefined)
       this.#queues.set(caller, (queue = { start: Math.max(this.#virtualTime, this.#idleStarts.get(caller) ?? 0), waiting: [] }));
-    queue.waiting.push({ one, work });
+    queue.waiting.push({ one: entry, work });
     this.#size += 1;
     if (this.#size <= this.#capacity) return null;
     const longest = [...this.#queues].reduce((a, b) => (b[1].waiting.length > a[1].waiting.length ? b : a));
@@ -52,27 +52,27 @@ export class FairQueue<T> {
    * Dequeues the first entry in fair order that `fits` accepts. `callerShare` returns the fraction of all work to which an
    * entry's caller is entitled. By default the shares are equal.
    */
-  take(fits: (one: T) => boolean, callerShare: (one: T) => number = () => 1 / this.#queues.size): T | null {
+  take(fits: (entry: T) => boolean, callerShare: (entry: T) => number = () => 1 / this.#queues.size): T | null {
     const order = [...this.#queues].toSorted((a, b) => a[1].start - b[1].start);
     for (const [caller, queue] of order) {
-      const { one, work } = queue.waiting[0]!;
-      if (!fits(one)) continue;
+      const { one: entry, work } = queue.waiting[0]!;
+      if (!fits(entry)) continue;
       // Virtual time advances with every entry, as in the WF2Q+ scheduling algorithm. Otherwise newly arriving callers could keep
       // overtaking a caller that is already waiting.
-      const taken = Math.max(this.#virtualTime, queue.start) + work;
-      queue.start += work / callerShare(one);
-      this.#virtualTime = Math.max(this.#virtualTime, Math.min(taken, Math.max(queue.start, order.at(-1)![1].start)));
-      this.remove(caller, one);
-      if (queue.waiting.length === 0) this.#remember(caller, queue.start);
-      return one;
+      const finishTime = Math.max(this.#virtualTime, queue.start) + work;
+      queue.start += work / callerShare(entry);
+      this.#virtualTime = Math.max(this.#virtualTime, Math.min(finishTime, Math.max(queue.start, order.at(-1)![1].start)));
+      this.remove(caller, entry);
+      if (queue.waiting.length === 0) this.#rememberIdleCaller(caller, queue.start);
+      return entry;
     }
     return null;
   }
 
   /** Removes an entry. Returns false if it was not queued. */
-  remove(caller: string, one: T): boolean {
+  remove(caller: string, entry: T): boolean {
     const queue = this.#queues.get(caller);
-    const at = queue?.waiting.findIndex((each) => each.one === one) ?? -1;
+    const at = queue?.waiting.findIndex((each) => each.one === entry) ?? -1;
     if (queue === undefined || at < 0) return false;
     queue.waiting.splice(at, 1);
     this.#size -= 1;
@@ -80,7 +80,7 @@ export class FairQueue<T> {
     return true;
   }
 
-  #remember(caller: string, start: number): void {
+  #rememberIdleCaller(caller: string, start: number): void {
     this.#idleStarts.delete(caller);
     this.#idleStarts.set(caller, start);
     for (const [oldest, at] of this.#idleStarts) {

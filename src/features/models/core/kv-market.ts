@@ -78,8 +78,8 @@ export class KvMarket<A extends inference.InferenceRequest> {
     }));
     const rounds = Math.min(ROUNDS_MAX, Math.ceil(ENTRIES_MAX / (buyers.length * supply.length)));
     const { prices, shares } = clearMarket(buyers, GAP_MAX, rounds);
-    const own = shares[demands.findIndex((demand) => demand.ask === ask)]!;
-    const bought = supply.reduce((total, tokens, server) => total + tokens * own[server]!, 0);
+    const ownShares = shares[demands.findIndex((demand) => demand.ask === ask)]!;
+    const bought = supply.reduce((total, tokens, server) => total + tokens * ownShares[server]!, 0);
     return bought / supply.reduce((total, tokens, server) => total + (prices[server]! > 0 ? tokens : 0), 0);
   }
 }

@@ -70,7 +70,7 @@ export class Router<A extends Ask> {
   readonly #market = new KvMarket<A>();
   readonly #requests = new Map<A, RequestState>();
   /** Steps that are already decided. `next` returns them first. */
-  readonly #due: Step<A>[] = [];
+  readonly #pendingSteps: Step<A>[] = [];
 
   constructor({ servers, atOnce, cacheBlocks, waitingMax }: RouterOptions) {
     this.#servers = Array.from({ length: servers }, () => new Server(cacheBlocks));
@@ -89,7 +89,7 @@ export class Router<A extends Ask> {
 
   /** Queues a new request. */
   enqueue(ask: A): void {
-    if ((ask.tokensMin ?? 0) > this.#largestBudget(ask)) return void this.#due.push(this.#refuse(ask));
+    if ((ask.tokensMin ?? 0) > this.#largestBudget(ask)) return void this.#pendingSteps.push(this.#refuse(ask));
     const state: RequestState = { line: '', tried: new Set(), failures: 0, sent: null };
     this.#requests.set(ask, state);
     this.#addToQueue(ask, state);
@@ -98,7 +98,7 @@ export class Router<A extends Ask> {
   /** Returns the next step to perform, or null if there is none until a request ends or time passes. */
   next(now: number): Step<A> | null {
     // A `cut` (abort) step is skipped if its request has meanwhile ended, moved or begun its response.
-    for (let due; (due = this.#due.shift()) !== undefined;)
+    for (let due; (due = this.#pendingSteps.shift()) !== undefined;)
       if (due.kind !== 'cut' || this.#isWaitingFor(due.ask, due.server)) return due;
     // Servers that are reserved for an earlier request, so that small requests cannot starve a large one.
     const reservedServers = new Set<number>();
@@ -128,9 +128,9 @@ export class Router<A extends Ask> {
   }
 
   /**
-   * Reports how a request ended. Returns true if it was queued again for another server. `restMs` is a busy server's retry delay.
+   * Reports how a request ended. Returns true if it was queued again for another server. `retryAfterMs` is a busy server's retry delay.
    */
-  ended(ask: A, end: End, now: number, restMs = 0): boolean {
+  ended(ask: A, end: End, now: number, retryAfterMs = 0): boolean {
     const state = this.#requests.get(ask);
     if (state === undefined) return false;
     const { sent, tried } = state;
@@ -142,13 +142,13 @@ export class Router<A extends Ask> {
       server.ended(sent.reading, end === 'done' || sent.isBegun);
       if (end === 'left') server.kv.releaseSoon(sent.tokens, now);
       else server.kv.release(sent.tokens);
-      if (end === 'busy') server.busyUntil = Math.max(server.busyUntil, now + restMs);
+      if (end === 'busy') server.busyUntil = Math.max(server.busyUntil, now + retryAfterMs);
       if (end === 'gone') this.#markDown(server, now);
-      else if (end !== 'left') this.#report(server, sent.admission, end !== 'failed', now);
+      else if (end !== 'left') this.#reportToBreaker(server, sent.admission, end !== 'failed', now);
       tried.add(sent.server);
       state.failures += end === 'failed' ? 1 : 0;
-      const isOver = end === 'done' || end === 'left' || sent.isBegun || state.failures === FAILURES_MAX;
-      if (!isOver && this.#eligible(ask, now).length > 0) {
+      const isFinal = end === 'done' || end === 'left' || sent.isBegun || state.failures === FAILURES_MAX;
+      if (!isFinal && this.#eligible(ask, now).length > 0) {
         this.#addToQueue(ask, state);
         return true;
       }
@@ -164,10 +164,11 @@ export class Router<A extends Ask> {
     server.failedChecks = answered ? 0 : server.failedChecks + 1;
     // A health check says little about inference. A successful check therefore only counts as the trial request of a half-open
     // circuit breaker.
-    if (answered && server.state(now) === 'half-open') this.#report(server, server.breaker.admit(now), true, now);
+    if (answered && server.state(now) === 'half-open') this.#reportToBreaker(server, server.breaker.admit(now), true, now);
     if (server.failedChecks < FAILED_CHECKS_MAX) return;
     this.#markDown(server, now);
-    for (const [ask, { sent }] of this.#requests) if (sent?.server === index) this.#due.push({ kind: 'cut', ask, server: index });
+    for (const [ask, { sent }] of this.#requests)
+      if (sent?.server === index) this.#pendingSteps.push({ kind: 'cut', ask, server: index });
   }
 
   /** The servers that are up and have the model. */
@@ -198,7 +199,7 @@ export class Router<A extends Ask> {
     if (refused === null) return;
     this.#market.leave(refused);
     this.#requests.delete(refused);
-    this.#due.push({ kind: 'refuse', ask: refused, why: 'full' });
+    this.#pendingSteps.push({ kind: 'refuse', ask: refused, why: 'full' });
   }
 
   #send(ask: A, index: number, now: number): Step<A> & { kind: 'send' } {
@@ -226,7 +227,7 @@ export class Router<A extends Ask> {
   }
 
   /** Reports an outcome to the server's circuit breaker. If the breaker opens, the server's cache is assumed to be lost. */
-  #report(server: Server, admission: Admission, ok: boolean, now: number): void {
+  #reportToBreaker(server: Server, admission: Admission, ok: boolean, now: number): void {
     if (admission.ok && server.breaker.report(admission.permit, ok, now) === 'open') server.cache.clear();
   }
 
@@ -243,8 +244,8 @@ export class Router<A extends Ask> {
   /** The servers that list the model. If none does, all servers, because some accept any model name. */
   #serversWithModel({ model }: Pick<Ask, 'model'>): readonly number[] {
     const all = this.#servers.map((_, i) => i);
-    const having = all.filter((i) => this.#servers[i]!.models?.has(model) === true);
-    return having.length > 0 ? having : all;
+    const withModel = all.filter((i) => this.#servers[i]!.models?.has(model) === true);
+    return withModel.length > 0 ? withModel : all;
   }
 
   /**
@@ -270,14 +271,14 @@ export class Router<A extends Ask> {
     const { tokens = 0 } = ask;
     let best: number | null = null;
     let emptiest: number | null = null;
-    let [least, most] = [Infinity, -Infinity];
+    let [lowestCost, mostFreeTokens] = [Infinity, -Infinity];
     for (const i of eligible) {
       const server = this.#servers[i]!;
       if (tokens > 0 && reservedServers.has(i)) continue;
-      if (server.kv.free(now) > most) [emptiest, most] = [i, server.kv.free(now)];
+      if (server.kv.free(now) > mostFreeTokens) [emptiest, mostFreeTokens] = [i, server.kv.free(now)];
       if (server.running >= this.#atOnce || server.busyUntil > now || !server.kv.fits(tokens, now)) continue;
       const cost = server.cost(ask.blocks, now);
-      if (cost < least) [best, least] = [i, cost];
+      if (cost < lowestCost) [best, lowestCost] = [i, cost];
     }
     if (best === null && emptiest !== null && tokens > 0) reservedServers.add(emptiest);
     return best;

@@ -55,7 +55,7 @@ export class Server {
   /** The sum of all corrections to `#freeAt`: how much later first tokens came than predicted. */
   #correctionMs = 0;
   /** The number of streams that have not produced their first token. */
-  #awaited = 0;
+  #awaitedStreams = 0;
   /** When the latest first token arrived. */
   #begunAt = 0;
   /** Decaying sums of the measured prefill time and of the blocks processed in that time. */
@@ -84,7 +84,7 @@ export class Server {
     const waitMs = this.#freeAt - now;
     // If a first token is overdue, assume that it will take as long again as it is already late, so that a hung server does not
     // look idle.
-    const expectedMs = waitMs < 0 ? (this.#awaited > 0 ? -waitMs : 0) : waitMs;
+    const expectedMs = waitMs < 0 ? (this.#awaitedStreams > 0 ? -waitMs : 0) : waitMs;
     return expectedMs + (uncached + this.running) * this.blockMs;
   }
 
@@ -92,7 +92,7 @@ export class Server {
     const work = blocks.length - this.cache.cachedPrefixLength(blocks) + 1; // the first token counts as one block
     this.cache.touch(blocks);
     this.running += 1;
-    this.#awaited += isStream ? 1 : 0;
+    this.#awaitedStreams += isStream ? 1 : 0;
     this.#freeAt = Math.max(now, this.#freeAt) + work * this.blockMs;
     return { at: now, work, dueAt: this.#freeAt - this.#correctionMs, isAwaited: isStream };
   }
@@ -109,17 +109,17 @@ export class Server {
     const laterMs = now - (prefill.dueAt + this.#correctionMs);
     this.#freeAt += laterMs;
     this.#correctionMs += laterMs;
-    this.#awaited -= 1;
+    this.#awaitedStreams -= 1;
     prefill.isAwaited = false;
   }
 
   /**
-   * Records the end of a request. `isRead` is false if its prompt was not prefilled. Its work is then subtracted from the
+   * Records the end of a request. `wasPrefilled` is false if its prompt was not prefilled. Its work is then subtracted from the
    * backlog.
    */
-  ended(prefill: Prefill, isRead: boolean): void {
+  ended(prefill: Prefill, wasPrefilled: boolean): void {
     this.running -= 1;
-    if (!isRead) this.#freeAt -= prefill.work * this.blockMs;
-    if (prefill.isAwaited) this.#awaited -= 1;
+    if (!wasPrefilled) this.#freeAt -= prefill.work * this.blockMs;
+    if (prefill.isAwaited) this.#awaitedStreams -= 1;
   }
 }

@@ -42,7 +42,7 @@ export interface Routing extends BudgetedRouting {
   enqueue(call: Call): void;
   next(now: number): inference.Step<Call> | null;
   begun(call: Call, now: number): void;
-  ended(call: Call, end: inference.End, now: number, restMs?: number): boolean;
+  ended(call: Call, end: inference.End, now: number, retryDelayMs?: number): boolean;
   recordHealthCheck(server: number, answered: boolean, models: readonly string[] | null, now: number): void;
   snapshot(now: number): inference.ServerSnapshot[];
   readonly waiting: number;
@@ -67,7 +67,7 @@ export interface ProxyOptions {
 }
 
 const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen images
-const HELD_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each body is buffered until its request is answered
+const BUFFERED_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each body is buffered until its request is answered
 const REQUESTS_PER_SECOND = 2_000;
 const ARRIVAL_MS_MAX = 60_000; // the time limit for receiving a whole request
 // The time limit for the first byte; it is long because an unstreamed response comes only when complete, and health checks find
@@ -100,9 +100,11 @@ export interface ModelProxy extends HealthServer {
 export async function serveModels(options: ProxyOptions): Promise<ModelProxy> {
   const proxy = new ProxyServer(options);
   await proxy.checkHealth();
-  const [unsized] = proxy.serversWithoutBudget();
-  if (unsized !== undefined)
-    throw new Error(`the model server ${unsized} does not report the size of its KV cache; give its budget in tokens`);
+  const [serverWithoutBudget] = proxy.serversWithoutBudget();
+  if (serverWithoutBudget !== undefined)
+    throw new Error(
+      `the model server ${serverWithoutBudget} does not report the size of its KV cache; give its budget in tokens`,
+    );
   const guard: GuardOptions = {
     host: options.host,
     bodyBytesMax: BODY_BYTES_MAX,
@@ -112,27 +114,27 @@ export async function serveModels(options: ProxyOptions): Promise<ModelProxy> {
     refuse: (response, status, message) => refuse(response, status === 421 ? 403 : status, message),
   };
   const server = createGuardedServer(guard, (request, response) => proxy.answer(request, response));
-  const open = await listen(server, options.port, options.host);
+  const listener = await listen(server, options.port, options.host);
   const timers = [
     setInterval(() => void proxy.checkHealth(), options.lookMs),
     setInterval(() => {
       proxy.dispatch();
-      if (proxy.isEnding) server.closeIdleConnections();
+      if (proxy.isDraining) server.closeIdleConnections();
     }, DISPATCH_INTERVAL_MS),
     setInterval(() => options.metrics.turn(), MINUTE_MS),
   ];
   return {
-    address: open.address,
+    address: listener.address,
     names: proxy.names,
     tallies: proxy.tallies,
     refused: () => proxy.refused,
     drain: () => {
-      proxy.isEnding = true;
+      proxy.isDraining = true;
       return new Promise((resolve) => server.close(() => resolve()));
     },
     close: () => {
       for (const timer of timers) clearInterval(timer);
-      return open.close();
+      return listener.close();
     },
   };
 }
@@ -145,8 +147,8 @@ class ProxyServer {
   readonly names: readonly string[];
   readonly tallies: readonly Tally[];
   refused = 0;
-  isEnding = false;
-  #heldBytes = 0;
+  isDraining = false;
+  #bufferedBytes = 0;
   #auctions = 0;
   #credits = 0;
 
@@ -168,10 +170,10 @@ class ProxyServer {
     if (handleHealthRequest(request, response, metrics, () => this.#readiness())) return;
     const path = (request.url ?? '').replace(/\?.*$/, '');
     const listing = request.method === 'GET' ? /^(?:\/v1)?\/models(?:\/(.+))?$/.exec(path) : null;
-    if (listing !== null) return void this.#models(request, response, listing[1]);
+    if (listing !== null) return void this.#listModels(request, response, listing[1]);
     if (request.method !== 'POST' || !PATHS.includes(path))
       return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
-    if (this.isEnding) return refuse(response, 503, 'the proxy is shutting down');
+    if (this.isDraining) return refuse(response, 503, 'the proxy is shutting down');
     void this.#acceptRequest(path, request, response);
   }
 
@@ -226,15 +228,16 @@ class ProxyServer {
     const at = performance.now();
     const chunks: Buffer[] = [];
     let bytes = 0;
-    response.once('close', () => (this.#heldBytes -= bytes));
+    response.once('close', () => (this.#bufferedBytes -= bytes));
     try {
       // The stream is not destroyed on an early return, and `resume` below discards the rest of a rejected body. Otherwise the
       // client would see a broken connection instead of the error response.
       for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
         bytes += chunk.length;
-        this.#heldBytes += chunk.length;
+        this.#bufferedBytes += chunk.length;
         if (bytes > BODY_BYTES_MAX) return refuse(response, 413, `the request body exceeds ${BODY_BYTES_MAX} bytes`);
-        if (this.#heldBytes > HELD_BYTES_MAX) return refuse(response, 503, 'pending requests exceed the memory limit; try again');
+        if (this.#bufferedBytes > BUFFERED_BYTES_MAX)
+          return refuse(response, 503, 'pending requests exceed the memory limit; try again');
         chunks.push(chunk);
       }
     } catch {
@@ -253,12 +256,12 @@ class ProxyServer {
         `invalid x-skein-bid "${String(request.headers['x-skein-bid'])}": expected a number of credits, such as 25`,
       );
     const headers = forwardedHeaders(request.headers);
-    const need = this.#kv === null ? {} : { bid, ...(await this.#kv.measureRequest(prompt, toHeaders(headers))) };
+    const admissionFields = this.#kv === null ? {} : { bid, ...(await this.#kv.measureRequest(prompt, toHeaders(headers))) };
     if (response.destroyed) return; // the client left while its tokens were counted
     const { caller, model, isStream, parts } = prompt;
     const usesModel = prompt.kind !== 'counts';
     const call: Call = {
-      ...need,
+      ...admissionFields,
       caller,
       model,
       isStream,
@@ -286,9 +289,9 @@ class ProxyServer {
    * Forwards a request to the server at `index`, and relays the response. `held` is the number of prompt blocks that the server
    * probably has cached. `price` is the credits paid, if the request won an auction.
    */
-  #send(call: Call, index: number, held: number, price?: number): void {
+  #send(call: Call, index: number, cachedBlocks: number, price?: number): void {
     const { response, body } = call;
-    const paid = price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
+    const priceHeader = price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
     const server = this.#options.servers[index]!;
     const [name, tally] = [this.names[index]!, this.tallies[index]!];
     const usage = new UsageReader();
@@ -301,16 +304,16 @@ class ProxyServer {
      * Reports to the routing how the request ended at this server (see `inference.End`; `left` means that the client
      * disconnected). Returns true if the request was queued again for another server.
      */
-    const end = (how: inference.End, restMs?: number): boolean => {
+    const reportEnd = (how: inference.End, retryDelayMs?: number): boolean => {
       tally[how] += 1;
-      state = this.#routing.ended(call, how, performance.now(), restMs) ? 'moved' : 'told';
+      state = this.#routing.ended(call, how, performance.now(), retryDelayMs) ? 'moved' : 'told';
       if (state === 'moved') call.cut = cancelQueued;
       queueMicrotask(() => this.dispatch());
       return state === 'moved';
     };
     // Handles a failed connection to the server. The client gets an error unless another server takes over.
     const onBroken = (why: string, how: inference.End = 'failed'): void => {
-      if (state === 'moved' || (state === 'asked' && end(response.destroyed ? 'left' : how))) return;
+      if (state === 'moved' || (state === 'asked' && reportEnd(response.destroyed ? 'left' : how))) return;
       if (isBegun) response.destroy(); // a clean end would look like a complete response
       else refuse(response, 502, `${name} did not respond: ${why}`);
     };
@@ -332,28 +335,28 @@ class ProxyServer {
     );
     outgoing.on('response', (incoming) => {
       incoming.on('error', () => {}); // handled by `close`, which follows
-      const { statusCode: status = 502, headers: answered } = incoming;
-      const restMs = retryAfterMs(answered);
-      const isBusy = status === 429 || (status === 503 && restMs !== null);
+      const { statusCode: status = 502, headers: responseHeaders } = incoming;
+      const retryDelayMs = retryAfterMs(responseHeaders);
+      const isBusy = status === 429 || (status === 503 && retryDelayMs !== null);
       // If the server is overloaded or failing, retry on another server. If none is left, the error response is forwarded below.
       // A 501 is not a failure: it means that the server was started without this route.
       if (
         (isBusy || (status >= 500 && status !== 501)) &&
-        end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX))
+        reportEnd(isBusy ? 'busy' : 'failed', Math.min(retryDelayMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX))
       )
         return void outgoing.destroy();
       // Send the headers only with the first chunk. Until then another server can still take over.
-      const begin = (): void => {
+      const beginResponse = (): void => {
         if (isBegun) return;
         isBegun = true;
         outgoing.setTimeout(PAUSE_MS_MAX);
         this.#routing.begun(call, performance.now());
         if (call.isStream && state === 'asked')
           this.#metrics.measure('skein_inference_first_word_ms', performance.now() - call.at);
-        response.writeHead(status, { ...forwardedHeaders(answered), 'x-skein-server': name, ...paid });
+        response.writeHead(status, { ...forwardedHeaders(responseHeaders), 'x-skein-server': name, ...priceHeader });
       };
       incoming.on('data', (chunk: Buffer) => {
-        begin();
+        beginResponse();
         usage.read(chunk);
         if (response.write(chunk)) return;
         incoming.pause();
@@ -361,17 +364,17 @@ class ProxyServer {
       });
       incoming.once('close', () => {
         if (!incoming.complete) return onBroken('the connection closed early');
-        begin();
+        beginResponse();
         response.end();
         if (state !== 'asked') return; // an error response that was forwarded, and is already counted
-        end('done');
-        if (call.usesModel) recordUsage(tally, usage, held / Math.max(1, call.blocks.length));
+        reportEnd('done');
+        if (call.usesModel) recordUsage(tally, usage, cachedBlocks / Math.max(1, call.blocks.length));
       });
     });
     outgoing.end(body);
   }
 
-  async #models(request: IncomingMessage, response: ServerResponse, name?: string): Promise<void> {
+  async #listModels(request: IncomingMessage, response: ServerResponse, name?: string): Promise<void> {
     const headers = forwardedHeaders(request.headers);
     const answers = await Promise.all(this.#options.servers.map((server) => fetchModels(server, headers, this.#options.lookMs)));
     for (const [i, { models }] of answers.entries())

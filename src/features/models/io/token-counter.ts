@@ -37,19 +37,19 @@ export class TokenCounter {
    */
   async count(prompt: Prompt, candidates: readonly number[], headers: Headers): Promise<TokenNeed> {
     if (prompt.kind === 'counts') return { tokens: 0, tokensMin: 0 };
-    const { text, media, ids } = extractContent(prompt.parts);
+    const { text, media, ids: tokenIds } = extractContent(prompt.parts);
     const server = candidates.find((i) => (this.#pausedUntil.get(i) ?? 0) <= performance.now());
     const counted = server === undefined ? null : await this.#tokenize(server, prompt.model, text, headers);
     const bytes = Buffer.byteLength(text);
-    const added = TEMPLATE_TOKENS + MESSAGE_TOKENS * (prompt.parts.length - ids) + MEDIA_TOKENS * media;
+    const overheadTokens = TEMPLATE_TOKENS + MESSAGE_TOKENS * (prompt.parts.length - tokenIds) + MEDIA_TOKENS * media;
     return {
-      tokens: (counted ?? Math.ceil(bytes / BYTES_PER_TOKEN_MIN)) + ids + added + prompt.outputTokens,
-      tokensMin: prompt.isBatch ? 0 : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + ids,
+      tokens: (counted ?? Math.ceil(bytes / BYTES_PER_TOKEN_MIN)) + tokenIds + overheadTokens + prompt.outputTokens,
+      tokensMin: prompt.isBatch ? 0 : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + tokenIds,
     };
   }
 
-  async #tokenize(server: number, model: string, text: string, given: Headers): Promise<number | null> {
-    const headers = new Headers(given);
+  async #tokenize(server: number, model: string, text: string, callerHeaders: Headers): Promise<number | null> {
+    const headers = new Headers(callerHeaders);
     headers.set('content-type', 'application/json');
     // llama.cpp reads `content`; vLLM and SGLang read `prompt`.
     const body = JSON.stringify({ ...(model === '' ? {} : { model }), content: text, prompt: text });

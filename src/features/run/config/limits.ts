@@ -92,18 +92,18 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
   Object.assign(limitsFor('each'), file.each);
   for (const [name, limits] of Object.entries(file.agents)) Object.assign(limitsFor(name), limits);
   for (const text of flags.all('limit')) {
-    const [, target = '', resource = '', written = ''] = LIMIT.exec(text) ?? [];
+    const [, target = '', resource = '', amountText = ''] = LIMIT.exec(text) ?? [];
     const { properties } = target === 'run' ? RunAmounts : target === 'each' ? EachAmounts : AgentAmounts;
     if (!Object.hasOwn(properties, resource)) {
       const names = Object.keys(properties);
       const expected = `expected WHO.WHAT=N, where WHAT is one of ${names.join(', ')}`;
-      const next = (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
-      return usage(`--limit ${text}: unknown limit${hint(resource, names)} (${expected})`, next);
+      const suggestion = (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
+      return usage(`--limit ${text}: unknown limit${hint(resource, names)} (${expected})`, suggestion);
     }
-    const amount = /^\d+(\.\d+)?$/.test(written) ? Number(written) : written;
+    const amount = /^\d+(\.\d+)?$/.test(amountText) ? Number(amountText) : amountText;
     if (!validatorLibrary().Check((properties as Readonly<Record<string, TSchema>>)[resource]!, amount)) {
       const example = `--limit ${target}.${resource}=${EXAMPLES[resource as keyof Amounts]}`;
-      return usage(`--limit ${text}: "${written}" is not a valid value for ${resource}`, example);
+      return usage(`--limit ${text}: "${amountText}" is not a valid value for ${resource}`, example);
     }
     limitsFor(target)[resource] = amount;
   }

@@ -125,7 +125,8 @@ export function buildRunRequest(
   packs: readonly GoalPack[] = [],
 ): Outcome<RunRequest> {
   const defined = new Map(Object.entries(file.agents ?? {}));
-  const asked = flags.all('agent').length > 0 ? flags.all('agent') : env.SKEIN_AGENT === undefined ? [] : [env.SKEIN_AGENT];
+  const selectedAgents =
+    flags.all('agent').length > 0 ? flags.all('agent') : env.SKEIN_AGENT === undefined ? [] : [env.SKEIN_AGENT];
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
@@ -133,7 +134,7 @@ export function buildRunRequest(
     ...agentChoice(uniqueAgentName(deriveAgentName(spec), agents), spec, defined.get(spec), env, price.value),
     ...(file.prices === undefined ? {} : { prices: file.prices }),
   });
-  for (const spec of asked.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
+  for (const spec of selectedAgents.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
   const reviewer = flags.text('reviewer');
   // The senior is the agent to which the other agents' tasks are escalated.
   const senior = flags.text('senior');
@@ -154,10 +155,10 @@ export function buildRunRequest(
   if (!readAs.ok) return readAs;
   const directory = flags.text('directory');
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
-  const wrong = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
-  if (wrong !== undefined)
+  const invalid = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
+  if (invalid !== undefined)
     return usage(
-      `--pass-env takes the name of a variable, not "${wrong}"`,
+      `--pass-env takes the name of a variable, not "${invalid}"`,
       'give only the name; the value is read from your environment',
     );
   return {
@@ -169,7 +170,7 @@ export function buildRunRequest(
       ...(readAs.value.length === 0 ? {} : { readAs: readAs.value }),
       ...(directory === null ? {} : { directory }),
       agents,
-      agentsDefined: [...defined.keys()].filter((name) => !asked.includes(name) && name !== senior),
+      agentsDefined: [...defined.keys()].filter((name) => !selectedAgents.includes(name) && name !== senior),
       checks: configuredChecks(flags.all('check'), file),
       setup: file.setup ?? null,
       scopes: file.scopes ?? [],
@@ -187,7 +188,7 @@ export function buildRunRequest(
       ...(routing === undefined ? {} : { routing }),
       ...(senior === null
         ? {}
-        : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? toAgentChoice(senior) }),
+        : { senior: agents[selectedAgents.filter((text) => text !== '').indexOf(senior)] ?? toAgentChoice(senior) }),
       ...sandboxAccess(flags, file),
       ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
@@ -204,16 +205,17 @@ export function buildRunRequest(
 /** Parses `--read-as`, which selects how a task list is interpreted. */
 export function parseReadAs(flags: Overrides): Outcome<readonly TaskReading[]> {
   const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
-  const wrong = named.find((name) => !READINGS.some((reading) => reading === name));
-  if (wrong !== undefined) return usage(`--read-as: "${wrong}" is not a reading`, `use one of ${READINGS.join(', ')}`);
+  const invalid = named.find((name) => !READINGS.some((reading) => reading === name));
+  if (invalid !== undefined) return usage(`--read-as: "${invalid}" is not a reading`, `use one of ${READINGS.join(', ')}`);
   return { ok: true, value: READINGS.filter((reading) => named.includes(reading)) };
 }
 
 /** Parses `--allow` and the file's `allow:`, which list the kinds of change that may land without review. */
 function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
   const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
-  const wrong = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
-  if (wrong !== undefined) return usage(`--allow: "${wrong}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
+  const invalid = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
+  if (invalid !== undefined)
+    return usage(`--allow: "${invalid}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
   return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
 }
 
@@ -244,7 +246,7 @@ function configuredChecks(flags: readonly string[], file: SkeinFile): CheckChoic
   });
 }
 
-const micros = (usd: number): number => Math.round(usd * 1_000_000);
+const usdToMicros = (usd: number): number => Math.round(usd * 1_000_000);
 
 /** Returns every agent that `skein.yaml` defines, whether or not a run selects it. */
 export function definedAgents({ agents = {} }: SkeinFile): AgentChoice[] {
@@ -268,7 +270,7 @@ function agentChoice(
     args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
     passEnv: entry?.['pass-env'] ?? [],
     timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
-    attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
+    attemptPrice: typeof entry?.price === 'number' ? usdToMicros(entry.price) : null,
     model: modelSettings(entry, env, flagPrice),
     scopes: entry?.scopes ?? [],
     ...(entry !== undefined && 'state' in entry && entry.state !== undefined ? { state: entry.state } : {}),
@@ -286,7 +288,7 @@ function agentSpecText(entry: AgentEntry): string {
 function modelSettings(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
   const own: Partial<Static<typeof AGENTS.model>> = entry !== undefined && 'model' in entry ? entry : {};
   const { price } = own;
-  const declared = typeof price === 'object' ? inMicros(price) : null;
+  const declared = typeof price === 'object' ? priceInMicros(price) : null;
   return {
     baseUrl: own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL === '' ? null : (env.SKEIN_MODEL_BASE_URL ?? null)),
     apiKeyEnv: own.apiKeyEnv ?? null,
@@ -299,17 +301,17 @@ function modelSettings(entry: AgentEntry | undefined, env: Env, flagPrice: Token
 
 type TokenPrice = NonNullable<NonNullable<AgentChoice['model']>['price']>;
 
-function inMicros({
+function priceInMicros({
   input,
   output,
   cacheRead,
   cacheWrite,
 }: Pick<TokenPrice, 'input' | 'output'> & Partial<Record<'cacheRead' | 'cacheWrite', number | undefined>>): TokenPrice {
   return {
-    input: micros(input),
-    output: micros(output),
-    ...(cacheRead === undefined ? {} : { cacheRead: micros(cacheRead) }),
-    ...(cacheWrite === undefined ? {} : { cacheWrite: micros(cacheWrite) }),
+    input: usdToMicros(input),
+    output: usdToMicros(output),
+    ...(cacheRead === undefined ? {} : { cacheRead: usdToMicros(cacheRead) }),
+    ...(cacheWrite === undefined ? {} : { cacheWrite: usdToMicros(cacheWrite) }),
   };
 }
 
@@ -317,7 +319,7 @@ function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
   if (text === null) return { ok: true, value: null };
   const [input = 0, output = 0, cacheRead, cacheWrite] = text.split('/').map(Number);
   if (/^\d{1,6}(?:\.\d+)?(?:\/\d{1,6}(?:\.\d+)?){1,3}$/.test(text))
-    return { ok: true, value: inMicros({ input, output, cacheRead, cacheWrite }) };
+    return { ok: true, value: priceInMicros({ input, output, cacheRead, cacheWrite }) };
   return usage(
     `--model-price is "${text}", but must be INPUT/OUTPUT in USD per million tokens, optionally followed by /CACHE_READ/CACHE_WRITE`,
     'for example --model-price 0.25/2',

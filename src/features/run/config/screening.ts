@@ -14,12 +14,15 @@ export function parseScreeningOptions(
   file: SkeinFile,
 ): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
   const named = [...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.hold ?? [])];
-  const wrong = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
-  if (wrong !== undefined) return usage(`--hold: "${wrong}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
-  const typed = flags.text('quarantine');
-  if (typed !== null && !/^\d{1,6}$/.test(typed))
-    return usage(`--quarantine is "${typed}", which is not a whole number from 0 to 999999`, 'for example --quarantine 3');
-  const quarantine = typed === null ? file.quarantine : Number(typed);
+  const invalid = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
+  if (invalid !== undefined) return usage(`--hold: "${invalid}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
+  const quarantineText = flags.text('quarantine');
+  if (quarantineText !== null && !/^\d{1,6}$/.test(quarantineText))
+    return usage(
+      `--quarantine is "${quarantineText}", which is not a whole number from 0 to 999999`,
+      'for example --quarantine 3',
+    );
+  const quarantine = quarantineText === null ? file.quarantine : Number(quarantineText);
   return {
     ok: true,
     value: {

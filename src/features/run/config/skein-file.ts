@@ -49,7 +49,7 @@ const CheckEntry = Type.Object(
 );
 const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
 /** The keys that every kind of agent has. */
-const Shared = {
+const CommonAgentKeys = {
   description: option('One line about this agent, shown by `skein agents`.', Type.String({ minLength: 1, maxLength: 500 })),
   capabilities: option(
     'What this agent can do, as labels such as `typescript`. Case is ignored.',
@@ -72,13 +72,13 @@ const TokenPrice = (cacheRead: string) =>
   );
 const ListPrice = TokenPrice('a tenth of `input`');
 /** The keys of agents that run an external program: presets and shell commands. */
-const Program = {
+const ProgramAgentKeys = {
   state: option(
     'Folders, absolute or starting with `~/`, in which the agent keeps its login and sessions. They stay writable in the full sandbox.',
     Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 64 }),
   ),
   args: option('Additional command-line arguments.', Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 })),
-  ...Shared,
+  ...CommonAgentKeys,
   price: option('Price of one attempt in USD, charged when the agent reports no cost. Default: unknown.', Usd),
 };
 /**
@@ -89,12 +89,15 @@ export const AGENTS = {
   preset: Type.Object(
     {
       preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode`, `aider`, `copilot`, `qwen` or `pi`.', Word),
-      ...Program,
+      ...ProgramAgentKeys,
     },
     closed,
   ),
   command: Type.Object(
-    { command: described('Shell command that edits the clone. It may contain placeholders such as `{task}`.', Line), ...Program },
+    {
+      command: described('Shell command that edits the clone. It may contain placeholders such as `{task}`.', Line),
+      ...ProgramAgentKeys,
+    },
     closed,
   ),
   model: Type.Object(
@@ -151,7 +154,7 @@ export const AGENTS = {
           closed,
         ),
       ),
-      ...Shared,
+      ...CommonAgentKeys,
     },
     closed,
   ),
@@ -354,23 +357,23 @@ function findProblems(value: unknown): Finding[] {
     const key = path.join('/');
     if (!found.has(key)) found.set(key, { path, message });
   };
-  const addSchemaError = (above: readonly string[], schema: object, error: SchemaError): void => {
+  const addSchemaError = (parentPath: readonly string[], schema: object, error: SchemaError): void => {
     if (error.keyword === 'additionalProperties') return; // the check for unknown keys below reports these, with a suggestion
     const steps = error.instancePath.split('/').slice(1);
-    const path = [...above, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
+    const path = [...parentPath, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
     if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;
     add(path, `${path.join('.')} ${describeSchemaError(schema, error)}`);
   };
-  const keys = (candidate: unknown, path: string[], known: readonly string[]): void => {
+  const reportUnknownKeys = (candidate: unknown, path: string[], known: readonly string[]): void => {
     if (!isMap(candidate)) return;
     for (const key of Object.keys(candidate))
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
   };
   if (!isMap(value))
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
-  keys(value, [], Object.keys(SkeinFile.properties));
+  reportUnknownKeys(value, [], Object.keys(SkeinFile.properties));
   for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const)
-    keys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
+    reportUnknownKeys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
   if (Array.isArray(value.allow))
     for (const [i, kind] of value.allow.entries())
       if (!REVIEW_KINDS.some((known) => known === kind))
@@ -387,8 +390,8 @@ function findProblems(value: unknown): Finding[] {
   if (value.regenerate !== undefined && !isMap(value.regenerate))
     add(['regenerate'], 'regenerate must be a mapping with the keys command and paths');
   if (isMap(value.limits)) {
-    keys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
-    keys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));
+    reportUnknownKeys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
+    reportUnknownKeys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));
   }
   if (isMap(value.agents)) {
     for (const [name, agent] of Object.entries(value.agents)) {
@@ -401,11 +404,11 @@ function findProblems(value: unknown): Finding[] {
         continue;
       }
       const schema = AGENTS[kinds[0]!];
-      keys(agent, path, Object.keys(schema.properties));
-      if (isMap(agent)) keys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
+      reportUnknownKeys(agent, path, Object.keys(schema.properties));
+      if (isMap(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
       if (isMap(agent) && kinds[0] === 'model') {
-        keys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
-        keys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
+        reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
+        reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
       }
       // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
       // agent matches none.
@@ -414,7 +417,7 @@ function findProblems(value: unknown): Finding[] {
   }
   if (Array.isArray(value.checks))
     for (const [i, check] of value.checks.entries()) {
-      keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
+      reportUnknownKeys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
       // A check is a string or a mapping. Validate a mapping against `CheckEntry`, because the union would report that it must be
       // a string.
       if (isMap(check))

@@ -31,21 +31,23 @@ export function runEnding(
   const mayLand = !run.cancelling && !(run.phase === 'draining' && reason === 'landing-refused');
   if (mayLand && tasks.some(({ landing }) => landing !== null)) return null;
   const done: Ending = { phase: 'finished', reason: 'done', detail };
-  const probing = probes.some(({ state }) => state === 'waiting');
-  const has = (wanted: work.TaskState): boolean => tasks.some(({ state }) => state === wanted);
-  const awaitedAction = has('held') ? 'review' : has('needs-input') ? 'input' : null;
+  const hasWaitingProbes = probes.some(({ state }) => state === 'waiting');
+  const hasTaskInState = (wanted: work.TaskState): boolean => tasks.some(({ state }) => state === wanted);
+  const awaitedAction = hasTaskInState('held') ? 'review' : hasTaskInState('needs-input') ? 'input' : null;
   if (run.phase === 'draining' && reason !== 'review') return { phase: 'stopped', reason, detail };
   if (run.phase === 'draining')
-    return !probing && tasks.every(({ state }) => isOver(state))
+    return !hasWaitingProbes && tasks.every(({ state }) => isOver(state))
       ? done
       : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
-  const open = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
+  const pendingTasks = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
   // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
-  const idle = open.every(({ state }) => state === 'waiting');
+  const idle = pendingTasks.every(({ state }) => state === 'waiting');
   if (idle && awaitedAction !== null) return { phase: 'stopped', reason: awaitedAction, detail };
   // Gated tasks cannot start, because a check gave no usable result in the baseline.
-  if (idle && gatedTasks(run, open).size > 0)
+  if (idle && gatedTasks(run, pendingTasks).size > 0)
     return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
-  if (open.length === 0) return probing ? null : done;
-  return (run.held ?? []).length > 0 && open.every((task) => task.state === 'waiting' || isHalted(task)) ? 'halted' : null;
+  if (pendingTasks.length === 0) return hasWaitingProbes ? null : done;
+  return (run.held ?? []).length > 0 && pendingTasks.every((task) => task.state === 'waiting' || isHalted(task))
+    ? 'halted'
+    : null;
 }

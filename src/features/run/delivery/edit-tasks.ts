@@ -112,7 +112,7 @@ async function enqueue(
   requests: readonly work.AddTask[],
   { wait = false }: AddTaskOptions,
 ): Promise<Outcome<work.TaskRecord[]>> {
-  for (let tries = 0, failure = '', left = Infinity, nextAt = 0; ;) {
+  for (let tries = 0, failure = '', previousMissing = Infinity, nextAt = 0; ;) {
     const read = await site.read();
     if (!read.ok) return read;
     const { view, live } = read.value;
@@ -121,17 +121,17 @@ async function enqueue(
     const missing = requests.filter((request) => !matchesRequest(request, records.get(request.task)));
     if (missing.length === 0) return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
     // Reset the retry count whenever the run has accepted more tasks.
-    if (missing.length < left) [tries, left] = [0, missing.length];
-    const added = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
+    if (missing.length < previousMissing) [tries, previousMissing] = [0, missing.length];
+    const progressNote = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
     const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
-      refuse('refused', what, missing.length < requests.length ? [added] : [], next);
+      refuse('refused', what, missing.length < requests.length ? [progressNote] : [], next);
     const why = whyNotAdded(view.run, view.tasks, missing);
     if (why !== null) return refused(why);
     if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);
     const capacity = addedTaskCapacity(view.tasks);
     if (capacity < missing.length && !wait)
       return refused(
-        queueFull(view, capacity, missing.length),
+        describeFullQueue(view, capacity, missing.length),
         'add --wait to wait for room, or try again when tasks have ended',
       );
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
@@ -177,7 +177,7 @@ function withFreeIds(
   records: readonly work.TaskRecord[],
 ): { specs: work.TaskSpec[]; notes: string[] } {
   const titles = new Map(records.map(({ spec }) => [spec.id.toLowerCase(), spec.title]));
-  const own = new Set(tasks.map(({ id }) => id.toLowerCase()));
+  const idsInFile = new Set(tasks.map(({ id }) => id.toLowerCase()));
   const renamed = new Map<string, string>();
   const specs = tasks.map((task) => {
     const isUsedByOtherTask = (id: string): boolean =>
@@ -185,7 +185,7 @@ function withFreeIds(
     const needs = task.needs.map((need) => renamed.get(need) ?? need);
     if (!isUsedByOtherTask(task.id)) return { ...task, needs };
     let n = 2;
-    while (isUsedByOtherTask(`${task.id}-${n}`) || own.has(`${task.id}-${n}`.toLowerCase())) n += 1;
+    while (isUsedByOtherTask(`${task.id}-${n}`) || idsInFile.has(`${task.id}-${n}`.toLowerCase())) n += 1;
     renamed.set(task.id, `${task.id}-${n}`);
     return { ...task, id: `${task.id}-${n}`, needs };
   });
@@ -232,7 +232,7 @@ function whyTooLarge(request: work.AddTask): string | null {
   return bytes > TASK_BYTES_MAX ? `has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}` : null;
 }
 
-function queueFull({ run }: RunView, capacity: number, wanted: number): string {
+function describeFullQueue({ run }: RunView, capacity: number, wanted: number): string {
   const pending = `run ${run.spec.run} has ${ADDED_PENDING_MAX - capacity} added tasks that have not ended`;
   return capacity <= 0
     ? `${pending}, which is the limit`

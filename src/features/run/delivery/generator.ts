@@ -37,8 +37,8 @@ export async function generate(
 ): Promise<Generated> {
   const gitOptions = await runtimeGit(io, deps.places, target);
   // Changes are collected relative to a commit, so wrap the tree in a placeholder commit.
-  const standIn = buildCommit({ tree: target.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
-  const base = await writeCommit(gitOptions.objects, standIn, false);
+  const placeholderCommit = buildCommit({ tree: target.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
+  const base = await writeCommit(gitOptions.objects, placeholderCommit, false);
   const failed = (cause: string, output = '', started = true): Generated => ({ ok: false, cause, output, started });
   const job: Parameters<typeof Checks.prototype.withCheckout<Generated>>[3] = async (checkout, options, ready) => {
     if (ready.problem !== null) return failed(ready.problem.detail, '', ready.problem.kind === 'broken');
@@ -47,14 +47,14 @@ export async function generate(
     // List the files that differ before the command runs, so that they are not mistaken for its output. They come from the setup
     // command, the dependencies and `sandbox.files`. `collectTree` stores the changed paths that `takes` accepts, and returns the
     // others as `left`.
-    const prepared = new Set((await collectTree(io, deps.places, { ...collection, takes: () => false })).left);
+    const preexistingPaths = new Set((await collectTree(io, deps.places, { ...collection, takes: () => false })).left);
     const { command, timeout } = target;
     const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
     const { status, cause, tail } = await runCheck(spec, checkout, options);
     if (status === 'timed-out') return failed(`\`${command}\` did not finish within ${Math.ceil(timeout / 1000)} s`, tail);
     if (status !== 'green') return failed(`\`${command}\` failed: ${withLastLine(cause, tail)}`, tail);
     const { tree, violations, left } = await collectTree(io, deps.places, { ...collection, takes: matchesAny(target.paths) });
-    const outside = left.filter((path) => !prepared.has(path));
+    const outside = left.filter((path) => !preexistingPaths.has(path));
     if (outside.length > 0) return failed(`\`${command}\` wrote ${formatPaths(outside)}, which regenerate.paths does not cover`);
     if (violations[0] !== undefined) return failed(`\`${command}\` wrote what cannot be committed: ${violations[0].detail}`);
     if (tree === target.tree) return { ok: true, tree };
@@ -68,7 +68,7 @@ export async function generate(
   };
   const generated = await deps
     .checks(target.repository)
-    .withCheckout(target, 'regenerate', io, job, async (tree) => keepIndex(tree, base));
+    .withCheckout(target, 'regenerate', io, job, async (tree) => copyIndex(tree, base));
   if (io.signal.aborted) throw new ActivityError('regenerating was cancelled', { retryable: true });
   return generated;
 }
@@ -77,11 +77,11 @@ export async function generate(
  * Copies the checkout's git index, with its timestamps, to a place outside the sandbox. `collectTree` uses the copy to find
  * changed files without reading every file.
  */
-function keepIndex(checkout: string, base: string): void {
-  const [index, kept] = [join(checkout, '.git', 'index'), baseIndexPath(dirname(checkout), base)];
+function copyIndex(checkout: string, base: string): void {
+  const [index, copy] = [join(checkout, '.git', 'index'), baseIndexPath(dirname(checkout), base)];
   const { atime, mtime } = statSync(index);
-  copyFileSync(index, kept);
-  utimesSync(kept, atime, mtime);
+  copyFileSync(index, copy);
+  utimesSync(copy, atime, mtime);
 }
 
 function withLastLine(cause: string, tail: string): string {

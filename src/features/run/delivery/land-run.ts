@@ -139,9 +139,9 @@ export async function landRun(
   const done = await applyLand(io, repository, final);
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
   const how = LANDING_METHODS[final.kind];
-  const kept =
+  const uncommittedNotes =
     plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
-  const notes = [...final.notes, ...skippedNotes, ...kept];
+  const notes = [...final.notes, ...skippedNotes, ...uncommittedNotes];
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes } };
 }
 
@@ -204,11 +204,11 @@ export async function recheck(
   },
 ): Promise<work.CheckResult> {
   const { spec } = view.run;
-  return withActivities(places, spec, { scopes: runHaltScopes(view), key: plan.to }, async (table, io) => {
+  return withActivities(places, spec, { scopes: runHaltScopes(view), key: plan.to }, async (activities, io) => {
     const { run, checks, setup, sandbox } = spec;
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
     const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
-    const baseline = await table['work.baseline'](
+    const baseline = await activities['work.baseline'](
       { run, repository, commit: plan.from, tree: fromTree, checks, setup, budget: spec.limits.wallTime, sandbox },
       io,
     );
@@ -216,7 +216,7 @@ export async function recheck(
     const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
     const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
     const { blob, unstable, serial, unusable = [] } = baseline;
-    return await table['work.check'](
+    return await activities['work.check'](
       {
         run,
         repository,
@@ -255,9 +255,9 @@ export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, 
     installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
   };
   return (commits) =>
-    withActivities(places, spec, { scopes, key: `${commits.onto}/${commits.change}` }, async (table, io) => {
+    withActivities(places, spec, { scopes, key: `${commits.onto}/${commits.change}` }, async (activities, io) => {
       const payload = { ...commits, run, repository, task: 'land', fence: 0, message: 'land\n', time: 0, regenerate };
-      const composed = await table['work.compose'](payload, io);
+      const composed = await activities['work.compose'](payload, io);
       if (!composed.ok && composed.conflicts.length === 0)
         return { ok: true, tree: (await readCommit(gitIo, commits.onto, { cwd: repository, asUser: true })).tree };
       const failure = composed.ok ? composed.regeneration?.failed?.cause : undefined;
@@ -273,7 +273,7 @@ async function withActivities<T>(
   places: Places,
   spec: RunView['run']['spec'],
   { scopes, key }: { readonly scopes: readonly string[]; readonly key: string },
-  job: (table: WorkTable, io: ActivityIo) => Promise<T>,
+  job: (activities: WorkTable, io: ActivityIo) => Promise<T>,
 ): Promise<T> {
   const record = join(places.workspaces(spec.run), 'land.jsonl');
   const [{ connectSupervisor }, { createPureThread, createWorkActivities }] = await Promise.all([
@@ -296,7 +296,7 @@ async function withActivities<T>(
   try {
     // Only the compose, baseline and check activities are used, and they need no services.
     const noServices: Services = { directory: null, variables: async () => ({}), close: async () => {} };
-    const table = createWorkActivities({
+    const activities = createWorkActivities({
       places,
       access: spec.access,
       agents: spec.agents,
@@ -311,7 +311,7 @@ async function withActivities<T>(
       signal: new AbortController().signal,
       idempotencyKey: `land/${key}`,
     };
-    return await job(table, io);
+    return await job(activities, io);
   } finally {
     await pure.close();
     await supervisor.close();

@@ -16,7 +16,7 @@ import { ONLY_COMMENTS } from '../verdict/core/completion.ts';
 import { boundedReasons } from '../verdict/core/review.ts';
 import { ConflictedText, type Side } from '../verdict/core/screening/resolutions.ts';
 
-const MARKED_MAX = 20;
+const MARKER_VIOLATIONS_MAX = 20;
 const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
 
 /**
@@ -56,35 +56,41 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
     const sides = { ours: await filesAt(labels.ours), theirs: await filesAt(labels.theirs) };
     const [before, after] = [await listTreeFiles(io, options, merged.tree), await listTreeFiles(io, options, taken.tree)];
     // Returns '' for a missing file or a submodule, which has no blob.
-    const readBlobText = async (id?: string): Promise<string> =>
-      id ? (await git(io, ['cat-file', 'blob', id], options)).out : '';
-    const marked: work.Violation[] = [];
-    const dropped: work.ReviewReason[] = [];
+    const readBlobText = async (blobId?: string): Promise<string> =>
+      blobId ? (await git(io, ['cat-file', 'blob', blobId], options)).out : '';
+    const markerViolations: work.Violation[] = [];
+    const discardReasons: work.ReviewReason[] = [];
     for (const path of new Set([...conflicts, ...before.keys(), ...after.keys()])) {
-      const [id, isConflict] = [after.get(path), conflicts.has(path)];
-      if (!isConflict && id === before.get(path)) continue;
+      const [blobId, isConflict] = [after.get(path), conflicts.has(path)];
+      if (!isConflict && blobId === before.get(path)) continue;
       const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
-      const result = await readBlobText(id);
-      if (text.hasMarkers(result)) marked.push({ rule: 'conflict-markers', detail: path });
+      const result = await readBlobText(blobId);
+      if (text.hasMarkers(result)) markerViolations.push({ rule: 'conflict-markers', detail: path });
       // Detects a file that is identical to one side's version. That does not count here if choosing that side in each conflict
       // gives the same text, a case that `onlySide` examines instead.
       const takesWholeSide = (side: Side): boolean =>
-        id === sides[side].get(path) &&
+        blobId === sides[side].get(path) &&
         sides.ours.get(path) !== sides.theirs.get(path) &&
         !(text.hasConflicts && text.isResolvedAs(result, side));
       const side = (['ours', 'theirs'] as const).find(takesWholeSide) ?? text.onlySide(result);
       const [kept, lost] = side === 'ours' ? ['the run', merge.commit.slice(0, 9)] : [merge.commit.slice(0, 9), 'the run'];
       if (side !== null)
-        dropped.push({ kind: 'incomplete', detail: `${path}: the merge keeps the version of ${kept} and drops that of ${lost}` });
-      else if (text.hasConflicts && id === undefined)
-        dropped.push({ kind: 'incomplete', detail: `${path}: the merge deletes it` });
+        discardReasons.push({
+          kind: 'incomplete',
+          detail: `${path}: the merge keeps the version of ${kept} and drops that of ${lost}`,
+        });
+      else if (text.hasConflicts && blobId === undefined)
+        discardReasons.push({ kind: 'incomplete', detail: `${path}: the merge deletes it` });
     }
     // An unedited merge is an empty change, unless the conflicts have no markers. Leaving a binary or deleted file as it is can
     // be a valid resolution.
-    if (taken.tree === merged.tree && (merged.ok || marked.length > 0))
+    if (taken.tree === merged.tree && (merged.ok || markerViolations.length > 0))
       return { ...taken, files: [], filesTotal: 0, violations: [UNCHANGED], review: [] };
-    const violations = [...marked.slice(0, MARKED_MAX), ...taken.violations.filter(({ rule }) => rule !== 'empty-change')];
+    const violations = [
+      ...markerViolations.slice(0, MARKER_VIOLATIONS_MAX),
+      ...taken.violations.filter(({ rule }) => rule !== 'empty-change'),
+    ];
     const review = (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS));
-    return { ...taken, violations, review: [...boundedReasons(dropped), ...review] };
+    return { ...taken, violations, review: [...boundedReasons(discardReasons), ...review] };
   };
 }

@@ -26,7 +26,7 @@ export function publishRun(
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
       return { published: false, why: service, commands: [`git push ${remote} ${branch}`, retryCommand] };
     }
-    const { now = view, isPushed = false } = resolve === undefined ? {} : await catchUp(site, service, run, resolve);
+    const { now = view, isPushed = false } = resolve === undefined ? {} : await mergeRemoteChanges(site, service, run, resolve);
     if (!isPushed) await service.push(`refs/heads/${branch}`, branch, `git push ${service.target.remote} ${branch}`);
     const { url, isNew } = await service.publish({ ...(text ?? pullRequestText(now)), branch, base: service.target.base });
     return { published: true, url, ...(isNew ? {} : { updated: true as const }) };
@@ -38,7 +38,7 @@ export function publishRun(
  * then the pull request's base branch if that conflicts. `resolve` performs each merge. Returns the run's updated state as `now`,
  * and `isPushed` if the remote already has all of the run's branch.
  */
-async function catchUp(
+async function mergeRemoteChanges(
   { io, repository }: LandSite,
   service: PullRequestService,
   run: string,

@@ -139,9 +139,9 @@ class TaskPublisher {
     // Each iteration tries to build and publish the branch. After a conflict, the loop repeats with one more task as a
     // dependency, or after the run has merged the conflicting commit.
     for (;;) {
-      const below = await this.#publishDependencies(needs);
+      const dependencyStack = await this.#publishDependencies(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
-      const stack = { open: below.open, merged: [...merged, ...below.merged] };
+      const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged] };
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
@@ -183,10 +183,10 @@ class TaskPublisher {
         // A pull request from a fork cannot target a branch of that fork.
         const target = (service.target.fork === undefined ? stack.open.at(-1) : undefined) ?? base;
         const { title, body } = pullRequestText(this.#view, task, verdicts);
-        const first = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
+        const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
         const text = {
           title,
-          body: first === '' ? body : `Stacked on these pull requests; merge them first:\n\n${first}\n${body}`,
+          body: stackList === '' ? body : `Stacked on these pull requests; merge them first:\n\n${stackList}\n${body}`,
         };
         const { url, isNew } = await service.publish({ ...text, branch, base: target.name }, openUrl);
         const ref = `${this.#pullRefPrefix(task)}${/\d+$/.exec(url)?.[0] ?? 0}`;
@@ -203,15 +203,17 @@ class TaskPublisher {
         return { open: [{ name: branch, commit: built.commit, url }], merged: stack.merged };
       }
       // The build hit a conflict. `entangled` is a task whose change cannot be separated from this one.
-      const other = built.entangled === undefined ? undefined : this.#originalTaskId(built.entangled);
-      const order = (id: string): number => history.landings.findIndex((one) => one.task === id);
-      if (other !== undefined && order(other) < order(task) && !needs.has(other)) needs.add(other);
+      const entangledTask = built.entangled === undefined ? undefined : this.#originalTaskId(built.entangled);
+      const landingIndex = (id: string): number => history.landings.findIndex((one) => one.task === id);
+      if (entangledTask !== undefined && landingIndex(entangledTask) < landingIndex(task) && !needs.has(entangledTask))
+        needs.add(entangledTask);
       else if (built.merge !== undefined && resolve !== undefined && !requestedMerges.has(built.merge)) {
         requestedMerges.add(built.merge);
         const isBase = await contains(site.io, objects, base.commit, built.merge);
         this.#view = await resolve(built.merge, isBase ? base.name : 'what people pushed', task);
       } else {
-        const what = built.failure ?? `it conflicts with ${other === undefined ? 'newer commits' : `task ${other}`}`;
+        const what =
+          built.failure ?? `it conflicts with ${entangledTask === undefined ? 'newer commits' : `task ${entangledTask}`}`;
         const next = built.merge === undefined ? `publish the whole run: skein pr ${run}` : `skein pr ${run} ${shellWord(task)}`;
         throw failure('refused', `task ${task} cannot be put on a branch of its own: ${what}`, next, built.conflicts);
       }
@@ -248,7 +250,7 @@ class TaskPublisher {
       rebase: regeneratingRebase(site, this.#view),
     });
     // A branch that gets no new work merges its base only to resolve a conflict or after a squash merge.
-    const isGrowing = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
+    const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
     for (const { name, commit } of bases) {
       const squashed: string[] = [];
       for (const last of stack.merged) {
@@ -258,18 +260,18 @@ class TaskPublisher {
         // diff would show them again.
         if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
       }
-      if (!isGrowing && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
-      const made = await transplant.merge(head, commit, `Merge ${name}\n`, squashed);
-      if (!made.ok) return made;
-      head = made.commit;
+      if (!hasNewWork && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
+      const result = await transplant.merge(head, commit, `Merge ${name}\n`, squashed);
+      if (!result.ok) return result;
+      head = result.commit;
     }
     const start = head;
     for (const { commit } of pending) {
-      const made = await transplant.pick(commit, head);
-      if (!made.ok) return made;
-      head = made.commit;
+      const result = await transplant.pick(commit, head);
+      if (!result.ok) return result;
+      head = result.commit;
     }
-    return { ok: true, commit: head, from: isGrowing ? start : (await mergeBase(io, objects, head, bases[0]!.commit))! };
+    return { ok: true, commit: head, from: hasNewWork ? start : (await mergeBase(io, objects, head, bases[0]!.commit))! };
   }
 
   /**
@@ -279,9 +281,9 @@ class TaskPublisher {
   async #publishDependencies(needs: ReadonlySet<string>): Promise<Stack> {
     const stacks = new Map<string, Stack>();
     for (const need of needs) stacks.set(need, await this.publish(need));
-    const outer = [...stacks].filter(([need]) => ![...needs].some((other) => this.#needs.get(other)!.has(need)));
+    const topmost = [...stacks].filter(([need]) => ![...needs].some((other) => this.#needs.get(other)!.has(need)));
     return {
-      open: [...new Set(outer.flatMap(([, { open }]) => open))],
+      open: [...new Set(topmost.flatMap(([, { open }]) => open))],
       merged: [...stacks.values()].flatMap(({ merged }) => merged),
     };
   }

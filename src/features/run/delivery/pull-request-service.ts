@@ -76,20 +76,20 @@ export class PullRequestService {
   }
 
   /**
-   * Pushes `source` without force, so that nothing a person pushed is lost. `next` is the command to suggest if the push fails.
+   * Pushes `source` without force, so that nothing a person pushed is lost. `suggestedCommand` is the command to suggest if the push fails.
    */
-  async push(source: string, branch: string, next: string = this.#retryCommand): Promise<void> {
+  async push(source: string, branch: string, suggestedCommand: string = this.#retryCommand): Promise<void> {
     await this.checkHalts();
     const { remote } = this.target;
     const commit = (await this.#run(['git', 'rev-parse', '--verify', source], 'git rev-parse')).trim();
-    await this.#run(['git', 'push', remote, `${source}:refs/heads/${branch}`], `git push to ${remote}`, next);
+    await this.#run(['git', 'push', remote, `${source}:refs/heads/${branch}`], `git push to ${remote}`, suggestedCommand);
     // The remote may be a URL, so strip any password before it is recorded.
     this.#site.onSent?.({ sent: 'push', remote: remote.replace(/\/\/[^/]*@/, '//'), branch, commit });
   }
 
   async read(number: number): Promise<Pick<ForgePullRequest, 'state' | 'head' | 'url'>> {
     if (this.#forge !== null) return this.#forge.read(number).catch((error: unknown) => this.#rethrow(error));
-    const { state = '', headRefOid = '', url = '' } = await this.#view(String(number), 'state,headRefOid,url');
+    const { state = '', headRefOid = '', url = '' } = await this.#ghView(String(number), 'state,headRefOid,url');
     return { state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed', head: headRefOid, url };
   }
 
@@ -133,9 +133,9 @@ export class PullRequestService {
           stderr.toString().trim(),
         ]);
     }
-    const now = await this.#view(url, 'title,body,baseRefName');
-    const { title, body } = mergeDescription({ title: now.title ?? draft.title, body: now.body ?? '' }, draft);
-    const base = draft.base === undefined || draft.base === now.baseRefName ? [] : ['--base', draft.base];
+    const current = await this.#ghView(url, 'title,body,baseRefName');
+    const { title, body } = mergeDescription({ title: current.title ?? draft.title, body: current.body ?? '' }, draft);
+    const base = draft.base === undefined || draft.base === current.baseRefName ? [] : ['--base', draft.base];
     await this.#run(
       ['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base],
       'gh pr edit',
@@ -145,7 +145,7 @@ export class PullRequestService {
     return { url, isNew: false };
   }
 
-  async #view(pullRequest: string, fields: string): Promise<Partial<Record<string, string>>> {
+  async #ghView(pullRequest: string, fields: string): Promise<Partial<Record<string, string>>> {
     const repo = this.target.repo === undefined ? [] : ['--repo', this.target.repo];
     const text = await this.#run(['gh', 'pr', 'view', pullRequest, ...repo, '--json', fields], 'gh pr view');
     try {
@@ -171,10 +171,16 @@ export class PullRequestService {
     return { name, commit: (await this.#run(['git', 'rev-parse', '--verify', ref], 'git rev-parse')).trim() };
   }
 
-  async #run(argv: readonly string[], name: string, next: string = this.#retryCommand, stdin?: string): Promise<string> {
+  async #run(
+    argv: readonly string[],
+    name: string,
+    suggestedCommand: string = this.#retryCommand,
+    stdin?: string,
+  ): Promise<string> {
     const variables = await this.#forge?.gitEnvironment().catch((error: unknown) => this.#rethrow(error));
     const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, stdin, undefined, variables);
-    if (exitCode !== 0) throw failure('missing', `${name} failed with exit code ${exitCode}`, next, [stderr.toString().trim()]);
+    if (exitCode !== 0)
+      throw failure('missing', `${name} failed with exit code ${exitCode}`, suggestedCommand, [stderr.toString().trim()]);
     return stdout.toString();
   }
 

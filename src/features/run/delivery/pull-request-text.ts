@@ -27,50 +27,50 @@ export function pullRequestText(
   task?: string,
   verdicts?: readonly work.VerdictSummary[],
 ): { title: string; body: string } {
-  const first = all.find(({ spec }) => spec.id === task)?.follows ?? task;
-  const tasks = all.filter(({ spec, follows }) => task === undefined || (follows ?? spec.id) === first);
+  const originalId = all.find(({ spec }) => spec.id === task)?.follows ?? task;
+  const tasks = all.filter(({ spec, follows }) => task === undefined || (follows ?? spec.id) === originalId);
   const landed = tasks.filter(({ state }) => state === 'landed');
   const originals = landed.filter(({ follows }) => follows === undefined);
-  const more = `\`skein runs show ${run.spec.run}\``;
+  const showCommand = `\`skein runs show ${run.spec.run}\``;
   // Formats a section with as many items as fit in `charsMax`. `lead` holds lines to put first, such as a table header.
   const section = (heading: string, items: readonly string[], charsMax = LIST_CHARS_MAX, lead: string[] = []): string[] => {
     let chars = 0;
     const shown = items.filter((item) => (chars += item.length + 1) <= charsMax);
-    const rest = shown.length === items.length ? [] : ['', `${items.length - shown.length} more: ${more}`];
+    const rest = shown.length === items.length ? [] : ['', `${items.length - shown.length} more: ${showCommand}`];
     return items.length === 0 ? [] : [`## ${heading}`, '', ...lead, ...shown, ...rest, ''];
   };
-  const quoted = (heading: string, items: readonly Task[], getText: (one: Task) => string): string[] => {
+  const quotedSection = (heading: string, items: readonly Task[], getText: (one: Task) => string): string[] => {
     const blocks = items.flatMap((one) =>
       getText(one).trim() === '' ? [] : `${escapeMarkdown(one.spec.id)}:\n\n${fenced(getText(one))}\n`,
     );
     return section(heading, blocks, QUOTED_CHARS_MAX);
   };
-  const listed = (items: readonly Task[], getLines: (one: Task) => readonly string[]): string[] =>
+  const listItems = (items: readonly Task[], getLines: (one: Task) => readonly string[]): string[] =>
     items.flatMap((one) => getLines(one).map((line) => `- ${escapeMarkdown(one.spec.id)}: ${escapeMarkdown(line)}`));
   const checked = landed.filter((one) => one.verdicts.length > 0);
   const checks = (verdicts ?? (checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1))?.verdicts ?? []).map(
     checkLine,
   );
   const header = ['| task | agent | files | lines | commit | result |', '|---|---|---|---|---|---|'];
-  const open = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${escapeMarkdown(spec.id)}`);
+  const notLanded = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${escapeMarkdown(spec.id)}`);
   const body = [
-    ...quoted('Description', originals, ({ spec }) =>
+    ...quotedSection('Description', originals, ({ spec }) =>
       spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`,
     ),
     ...section('What changed', landed.map(formatTaskRow), LIST_CHARS_MAX, header),
-    ...quoted('Last messages of the agents', landed, (one) => landedAttempt(one)?.said ?? ''),
+    ...quotedSection('Last messages of the agents', landed, (one) => landedAttempt(one)?.said ?? ''),
     ...section('Checks', checks.length === 0 ? ['- none ran'] : checks),
     ...section(
       'Changes that needed review',
-      listed(landed, ({ accepted = [] }) => accepted.map(reasonText)),
+      listItems(landed, ({ accepted = [] }) => accepted.map(reasonText)),
     ),
-    ...section('Flags and derived files', listed(landed, taskNotes)),
+    ...section('Flags and derived files', listItems(landed, taskNotes)),
     ...section(
       'Flaky tests (failed, then passed on a retry)',
-      listed(tasks, ({ flaky = [] }) => flaky),
+      listItems(tasks, ({ flaky = [] }) => flaky),
     ),
     ...section('Rejected attempts', [...new Set(tasks.flatMap(formatRejections))]),
-    ...section('Not included', open),
+    ...section('Not included', notLanded),
     `Cost: ${costText(run, task === undefined ? null : tasks)}. Sandbox: ${run.spec.sandbox}. Only the checks listed above were run.`,
   ];
   const titles = originals.map(({ spec }) => oneLine(spec.title));

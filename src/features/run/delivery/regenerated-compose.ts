@@ -23,10 +23,10 @@ const FILES_LISTED = 20;
 const CAUSE_MAX = 450;
 
 export function regenerating(deps: Dependencies, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
-  const plain = composeActivity(deps);
+  const composeWithoutRegeneration = composeActivity(deps);
   return {
     compose: (payload, io) =>
-      payload.regenerate === undefined ? plain(payload, io) : compose(deps, payload, payload.regenerate, io),
+      payload.regenerate === undefined ? composeWithoutRegeneration(payload, io) : compose(deps, payload, payload.regenerate, io),
     // Run the command in the baseline, so that a broken one is found before any money is spent on agents.
     baseline: async (payload, io) => {
       const measured = await baseline(payload, io);
@@ -57,7 +57,7 @@ async function compose(
   io: ActivityIo,
 ): Promise<work.ComposeResult> {
   const gitOptions = await runtimeGit(io, deps.places, payload);
-  const run = (tree: string): Promise<Generated> => generate(deps, { ...payload, ...settings, tree }, io);
+  const regenerate = (tree: string): Promise<Generated> => generate(deps, { ...payload, ...settings, tree }, io);
   const onto = (await readCommit(io, payload.onto, gitOptions)).tree;
   const merged = await mergeTrees(io, gitOptions, payload);
   const conflicts = merged.ok ? [] : merged.conflicts;
@@ -67,13 +67,14 @@ async function compose(
   const tree = merged.ok ? merged.tree : await resolved('ours');
   if (tree === null || (merged.ok && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
 
-  const generated = await run(tree);
-  if (!merged.ok && !(await overwritesConflicts(generated, tree, await resolved('theirs'), run))) return { ok: false, conflicts };
+  const generated = await regenerate(tree);
+  if (!merged.ok && !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate)))
+    return { ok: false, conflicts };
   if (!generated.ok) {
     const failed = {
       cause: generated.cause.slice(0, CAUSE_MAX).replace(/\p{Cs}$/u, ''),
       output: generated.output,
-      byChange: generated.started && (await run(onto)).ok,
+      byChange: generated.started && (await regenerate(onto)).ok,
     };
     const composed = await commitTree(io, deps.places, payload, tree);
     return composed.ok ? { ...composed, regeneration: { files: [], filesTotal: 0, failed } } : composed;
@@ -99,13 +100,13 @@ async function overwritesConflicts(
   generated: Generated,
   ours: string,
   theirs: string | null,
-  run: (tree: string) => Promise<Generated>,
+  regenerate: (tree: string) => Promise<Generated>,
 ): Promise<boolean> {
   if (!generated.ok || theirs === null) return false;
-  const other = await run(theirs);
+  const other = await regenerate(theirs);
   if (!other.ok || other.tree === generated.tree) return other.ok;
   // The results differ. If the output is not reproducible, for example because of a timestamp, the difference proves nothing and
   // the conflict counts as resolved.
-  const again = await run(ours);
+  const again = await regenerate(ours);
   return again.ok && again.tree !== generated.tree;
 }

@@ -67,7 +67,7 @@ class RunRebuilder {
   /** The latest result of each activity, by its key. */
   readonly #results = new Map<string, unknown>();
   /** Maps each landed commit to its task. */
-  readonly #owners = new Map<string, string>();
+  readonly #taskByCommit = new Map<string, string>();
   #tip: string;
   #times: { readonly first: number; readonly last: number } | null = null;
 
@@ -86,7 +86,7 @@ class RunRebuilder {
     if (task === undefined) return;
     const { commit, patch, files, filesTotal, violations } = value as work.TakeResult;
     if (filesTotal > 0 && !hasSecret(violations))
-      this.#amend(task, task.fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
+      this.#updateAttempt(task, task.fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
   }
 
   /**
@@ -96,10 +96,10 @@ class RunRebuilder {
   onEntry(kind: string, body: Body, time: number): void {
     this.#times = { first: this.#times?.first ?? time, last: time };
     const { tasks = [], fence, agent } = body;
-    const named = ({ spec, order }: work.TaskRecord): boolean =>
+    const isListed = ({ spec, order }: work.TaskRecord): boolean =>
       typeof tasks === 'number' ? order < tasks : tasks.includes(spec.id);
     if (body.tasks !== undefined)
-      for (const { spec } of this.#view.tasks.filter(named)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
+      for (const { spec } of this.#view.tasks.filter(isListed)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
     if (kind === 'decision' && body.probe !== undefined) {
       const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
       const done = {
@@ -123,11 +123,13 @@ class RunRebuilder {
       this.#tasks.set(task.spec.id, { ...task, fence, attempts: [...task.attempts, { ...begun, ...ended }] });
     } else if (kind === 'decision' && body.refused !== undefined) {
       const violations = body.refused.map((rule) => ({ rule, detail: `see run ${this.#view.run.spec.run}` }));
-      this.#amend(task, fence, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
+      this.#updateAttempt(task, fence, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
     } else if (kind === 'effect') {
       const { landed: commit, checkedAs, verifiedBy = [], newTests = [], accepted = [] } = body;
-      this.#amend({ ...task, state: 'landed', commit, checkedAs, verifiedBy, newTests, accepted }, fence, { outcome: 'landed' });
-      this.#owners.set(commit, task.spec.id);
+      this.#updateAttempt({ ...task, state: 'landed', commit, checkedAs, verifiedBy, newTests, accepted }, fence, {
+        outcome: 'landed',
+      });
+      this.#taskByCommit.set(commit, task.spec.id);
       this.#tip = commit;
     }
   }
@@ -148,29 +150,29 @@ class RunRebuilder {
       used,
     };
     return [
-      stored('run', spec.run, run),
-      ...[...this.#tasks].map(([id, task]) => stored('task', id, this.#finished(task))),
-      ...[...this.#probes].map(([name, probe]) => stored('probe', name, probe)),
+      toStoredWrite('run', spec.run, run),
+      ...[...this.#tasks].map(([id, task]) => toStoredWrite('task', id, this.#completeRecord(task))),
+      ...[...this.#probes].map(([name, probe]) => toStoredWrite('probe', name, probe)),
     ];
   }
 
   /**
    * Completes a task's record: a landed task gets its check verdicts, and an interrupted attempt with a diff becomes resumable.
    */
-  #finished(task: work.TaskRecord): work.TaskRecord {
-    const check = this.#results.get(`check/${this.#owners.get(task.checkedAs ?? '')}`) as work.CheckResult | undefined;
+  #completeRecord(task: work.TaskRecord): work.TaskRecord {
+    const check = this.#results.get(`check/${this.#taskByCommit.get(task.checkedAs ?? '')}`) as work.CheckResult | undefined;
     if (task.state === 'landed') return { ...task, verdicts: check?.verdicts ?? [] };
     const last = task.attempts.at(-1);
     const continues = last?.outcome === 'interrupted' && last.change !== null && task.spec.rivals.length === 0;
     return continues ? withAttempt(task, { ...last, resumable: true }) : task;
   }
 
-  #amend(task: work.TaskRecord, fence: number, fields: Partial<work.AttemptRecord>): void {
+  #updateAttempt(task: work.TaskRecord, fence: number, fields: Partial<work.AttemptRecord>): void {
     const attempts = task.attempts.map((attempt) => (attempt.fence === fence ? { ...attempt, ...fields } : attempt));
     this.#tasks.set(task.spec.id, { ...task, attempts });
   }
 }
 
-function stored(table: string, key: string, record: object): StoredWrite {
+function toStoredWrite(table: string, key: string, record: object): StoredWrite {
   return { room: work.WORK_ROOM, table, key, version: 1, value: canonicalJson(record) };
 }

@@ -127,14 +127,14 @@ export async function rememberRuns(repository: string): Promise<number> {
     return 0;
   }
   const { openMemory } = await import('../../memory/open.ts');
-  const opened = await openMemory({ home, agent: AUTHOR, brief: true });
+  const openedMemory = await openMemory({ home, agent: AUTHOR, brief: true });
   try {
     // oxlint-disable-next-line no-await-in-loop -- later runs correct earlier ones
-    for (const { run, view } of runs) await remember(opened, run, extractRunFacts(view));
+    for (const { run, view } of runs) await storeFacts(openedMemory, run, extractRunFacts(view));
     await markLearned(home, Number(runs.at(-1)!.run));
     return runs.length;
   } finally {
-    await opened.close();
+    await openedMemory.close();
   }
 }
 
@@ -144,8 +144,8 @@ async function markLearned(home: string, run: number): Promise<void> {
   await writeFile(lastLearnedRunFile(home), String(run));
 }
 
-async function remember(opened: Memory, run: string, facts: readonly RunFact[]): Promise<void> {
-  const known = new Map(opened.engrams().flatMap((each) => (each.tags.includes(TAG) ? [[each.subject, each.id]] : [])));
+async function storeFacts(openedMemory: Memory, run: string, facts: readonly RunFact[]): Promise<void> {
+  const known = new Map(openedMemory.engrams().flatMap((each) => (each.tags.includes(TAG) ? [[each.subject, each.id]] : [])));
   for (const { about, ms, text, failure } of facts) {
     const content = {
       text,
@@ -156,7 +156,9 @@ async function remember(opened: Memory, run: string, facts: readonly RunFact[]):
     };
     const id = known.get(about);
     // oxlint-disable-next-line no-await-in-loop -- one commit each, a few of them
-    await (id === undefined ? opened.say(memory.LearnIntent, content) : opened.say(memory.ReviseIntent, { id, ...content }));
+    await (id === undefined
+      ? openedMemory.say(memory.LearnIntent, content)
+      : openedMemory.say(memory.ReviseIntent, { id, ...content }));
   }
 }
 

@@ -58,7 +58,9 @@ export class RunTranscripts {
   /** Returns the events of one transcript that no earlier call has returned, or null if it has no file. */
   read(key: TranscriptKey, agent: string): Transcript | null {
     const path = transcriptPath(this.#places, this.#run, key);
-    return existsSync(path) ? this.#advance(path, { task: key.task, fence: key.fence, role: key.role ?? 'agent', agent }) : null;
+    return existsSync(path)
+      ? this.#readNewEvents(path, { task: key.task, fence: key.fence, role: key.role ?? 'agent', agent })
+      : null;
   }
 
   /**
@@ -73,7 +75,7 @@ export class RunTranscripts {
       const path = join(directory, name);
       if (named === null || (wanted !== null && named.slug !== wanted)) continue;
       if (!alsoEnded && this.#followed.get(path)?.hasEnded === true) continue;
-      const transcript = this.#advance(path, { task: task ?? named.slug, fence: named.fence, role: named.role, agent: '' });
+      const transcript = this.#readNewEvents(path, { task: task ?? named.slug, fence: named.fence, role: named.role, agent: '' });
       if (transcript.events.length > 0) yield transcript;
     }
   }
@@ -114,7 +116,7 @@ export class RunTranscripts {
     return existsSync(store) && readStoreStatus(store)?.opened?.alive === true;
   }
 
-  #advance(path: string, header: Followed['header']): Transcript {
+  #readNewEvents(path: string, header: Followed['header']): Transcript {
     const followed = this.#followed.get(path) ?? { reader: new TranscriptReader(path), header, hasEnded: false };
     this.#followed.set(path, followed);
     const events = followed.reader.read();

@@ -90,19 +90,20 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
   if (!report.sound) return report;
   const { records, entries } = readWithEntries(path);
   const findings: LedgerReport['findings'][number][] = [];
-  const find = (index: number, detail: string): void => void findings.push({ index, problem: 'record', detail });
+  const addFinding = (index: number, detail: string): void => void findings.push({ index, problem: 'record', detail });
   try {
     const sessions = readJournal(path);
-    for (const { entry, detail } of changedOutcomes({ entries, lives: sessions })) find(entry, detail);
+    for (const { entry, detail } of changedOutcomes({ entries, lives: sessions })) addFinding(entry, detail);
     const view = viewFromRecords(records);
-    const wrong = ledgerDiscrepancies(view, entries);
-    for (const detail of wrong) find(entries.length, detail);
-    if (wrong.length > 0) for (const detail of changedSince(records, sessions)) find(entries.length, detail);
+    const discrepancies = ledgerDiscrepancies(view, entries);
+    for (const detail of discrepancies) addFinding(entries.length, detail);
+    if (discrepancies.length > 0)
+      for (const detail of describeChangedRecords(records, sessions)) addFinding(entries.length, detail);
     for (const detail of damagedBlobs(join(dirname(path), 'blobs'), referrers(view, sessions)))
       findings.push({ index: entries.length, problem: 'blob', detail });
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    find(entries.length, error.message);
+    addFinding(entries.length, error.message);
   }
   return { ...report, sound: findings.length === 0, findings };
 }
@@ -120,7 +121,7 @@ function* referrers(view: RunView | null, sessions: readonly JournaledIncarnatio
 }
 
 /** Locates tampering by listing the records that differ from their last write in the journal. */
-function* changedSince(records: readonly StoredWrite[], sessions: readonly JournaledIncarnation[]): Generator<string> {
+function* describeChangedRecords(records: readonly StoredWrite[], sessions: readonly JournaledIncarnation[]): Generator<string> {
   const written = new Map<string, string | null>();
   for (const { commits } of sessions)
     for (const { writes } of commits)
@@ -161,44 +162,46 @@ export function hasRecordsHash(entries: readonly LedgerEntry[]): boolean {
  * inherited are not in its ledger, so they are compared by hash.
  */
 function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
-  const erased = entries.find(({ body, header }) => body === null && COUNTED.has(decodeLedgerHeader(header)?.kind ?? ''));
+  const erased = entries.find(
+    ({ body, header }) => body === null && COMPARED_ENTRY_KINDS.has(decodeLedgerHeader(header)?.kind ?? ''),
+  );
   if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
   const ledger = foldLedger(entries);
   if (view === null)
     return ledger.tasks + ledger.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
   const { run, tasks, probes } = view;
-  const found = [
+  const discrepancies = [
     ...describeDifferences('the run', { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits }, ledger.run),
   ];
-  const earlier: [string, Attempt][] = [];
+  const inheritedAttempts: [string, Attempt][] = [];
   for (const [name, recorded] of recordedAttempts(tasks)) {
     const known = ledger.attempts.get(name);
     ledger.attempts.delete(name);
     if (known !== undefined || ledger.inherited === null)
-      found.push(...describeDifferences(name, recorded, { end: '', ...known }));
-    else if (recorded.end !== '') earlier.push([name, recorded]);
+      discrepancies.push(...describeDifferences(name, recorded, { end: '', ...known }));
+    else if (recorded.end !== '') inheritedAttempts.push([name, recorded]);
   }
-  if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(earlier))
-    found.push('the task records differ from their state when this run was forked');
+  if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(inheritedAttempts))
+    discrepancies.push('the task records differ from their state when this run was forked');
   const initialTasks = tasks.filter(({ order }) => order < ledger.tasks).map(taskSpec);
   if (initialTasks.length !== ledger.tasks)
-    found.push(`the ledger starts with ${ledger.tasks} tasks, but the records have ${initialTasks.length} of them`);
+    discrepancies.push(`the ledger starts with ${ledger.tasks} tasks, but the records have ${initialTasks.length} of them`);
   else if (ledger.asked !== undefined && ledger.asked !== hashOfRequest(run.spec, initialTasks))
-    found.push('the recorded tasks, agents, checks or sandbox differ from the request in the ledger');
+    discrepancies.push('the recorded tasks, agents, checks or sandbox differ from the request in the ledger');
   const specs = new Map(tasks.map(({ spec }) => [spec.id, spec]));
   for (const { tasks: names, asked } of ledger.found) {
     const missing = names.filter((name) => !specs.has(name));
-    for (const name of missing) found.push(`task ${name} is in the ledger but has no record`);
+    for (const name of missing) discrepancies.push(`task ${name} is in the ledger but has no record`);
     if (missing.length === 0 && asked !== undefined && asked !== hashOfRecords(names.map((name) => specs.get(name))))
-      found.push(`the records of discovered tasks differ from the ledger: ${names.join(', ')}`);
+      discrepancies.push(`the records of discovered tasks differ from the ledger: ${names.join(', ')}`);
   }
-  for (const name of ledger.attempts.keys()) found.push(`${name} is in the ledger but has no record`);
+  for (const name of ledger.attempts.keys()) discrepancies.push(`${name} is in the ledger but has no record`);
   for (const { spec, state, attempts } of tasks)
     if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed'))
-      found.push(`task ${spec.id} is recorded as landed, but none of its attempts landed`);
+      discrepancies.push(`task ${spec.id} is recorded as landed, but none of its attempts landed`);
   if (ledger.records !== null && ledger.records !== hashOfRecords([run, ...tasks, ...probes]))
-    found.push('the records do not match their hash in the ledger');
-  return found;
+    discrepancies.push('the records do not match their hash in the ledger');
+  return discrepancies;
 }
 
 type Compared = Partial<RunTotals & Attempt & Pick<work.RunSpec, 'limits'>>;
@@ -249,7 +252,7 @@ function hashAttempts(attempts: readonly (readonly [string, Attempt])[]): string
 // ---- what the ledger states -----------------------------------------------------------------------------------------
 
 /** The kinds of ledger entry that the comparison depends on. */
-const COUNTED: ReadonlySet<string> = new Set(['config', 'cost', 'effect', 'decision', 'checkpoint']);
+const COMPARED_ENTRY_KINDS: ReadonlySet<string> = new Set(['config', 'cost', 'effect', 'decision', 'checkpoint']);
 
 interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly task?: string;
@@ -272,20 +275,20 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   let limits: work.Limits | undefined;
   let [tasks, asked, inherited]: [number, LedgerState['asked'], LedgerState['inherited']] = [0, undefined, null];
   let records: LedgerState['records'] = null;
-  let beforeOpening: LedgerState['records'] = null;
+  let hashBeforeSession: LedgerState['records'] = null;
   const attempts: LedgerState['attempts'] = new Map();
-  const found: LedgerState['found'][number][] = [];
+  const addedTasks: LedgerState['found'][number][] = [];
   const updateAttempt = (task: string, fence: number, what: Partial<Attempt>): void => {
     const name = attemptLabel(task, fence);
     attempts.set(name, { ...attempts.get(name), ...what });
   };
   for (const entry of entries) {
     const kind = decodeLedgerHeader(entry.header)?.kind ?? '';
-    if (kind === 'host.started') [beforeOpening, records] = [records, null];
-    if (!COUNTED.has(kind)) continue;
+    if (kind === 'host.started') [hashBeforeSession, records] = [records, null];
+    if (!COMPARED_ENTRY_KINDS.has(kind)) continue;
     const body = parseEntryBody(entry);
     if ((kind === 'effect' || kind === 'decision') && Array.isArray(body['tasks']))
-      found.push(body as unknown as (typeof found)[number]);
+      addedTasks.push(body as unknown as (typeof addedTasks)[number]);
     if (kind === 'cost') {
       const cost = body as unknown as Cost;
       sums = sums && withCost(sums, cost);
@@ -303,7 +306,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       if (body['refused'] !== undefined) updateAttempt(task, fence, { agent, end: 'refused' });
       // A session that opens an ended run only to record a delivery or an external action, such as a push, changes no records. So
       // restore the hash that `host.started` cleared.
-      if ((body['delivered'] ?? body['sent']) !== undefined && end !== '') records ??= beforeOpening;
+      if ((body['delivered'] ?? body['sent']) !== undefined && end !== '') records ??= hashBeforeSession;
     } else if (body['forked'] !== undefined) {
       inherited = body;
       [sums, end, tasks] = [inherited.sums ?? null, null, inherited.tasks ?? 0];
@@ -315,7 +318,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     }
   }
   const run = { ...sums, ...(end === null ? {} : { end }), ...(limits === undefined ? {} : { limits }) };
-  return { run, attempts, tasks, asked, found, records, inherited };
+  return { run, attempts, tasks, asked, found: addedTasks, records, inherited };
 }
 
 /**

@@ -128,8 +128,8 @@ export async function recordStandaloneSpending(path: string, name: string, spent
 }
 
 function withoutExpired(state: BudgetState, now: Millis): BudgetState {
-  const counts = ({ spent, at }: BudgetUse): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
-  return Object.fromEntries(Object.entries(state).filter(([, used]) => counts(used)));
+  const isCurrent = ({ spent, at }: BudgetUse): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
+  return Object.fromEntries(Object.entries(state).filter(([, used]) => isCurrent(used)));
 }
 
 /** Computes a run's spending in the last 24 hours from its records. A live run also keeps the rest of its cost limit reserved. */

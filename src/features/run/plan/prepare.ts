@@ -61,9 +61,9 @@ export async function prepare(
 ): Promise<Outcome<Prepared>> {
   const { costDayMax = null } = given;
   const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
-  const place = await resolveRunDirectories(request, opened.top);
-  if (!place.ok) return place;
-  const { directory } = place.value;
+  const runDirectories = await resolveRunDirectories(request, opened.top);
+  if (!runDirectories.ok) return runDirectories;
+  const { directory } = runDirectories.value;
   const tasks = await readTasks(request, [], directory);
   if (!tasks.ok) return tasks;
   const path = userPath(process.env);
@@ -81,24 +81,24 @@ export async function prepare(
   const costProblem = unknownCostProblem([...agents.value, ...reviewers.value], request);
   if (costProblem !== null) return { ok: false, problem: costProblem };
   const found = agentsOnPath(path);
-  const asked = new Set(withSenior(request).map((agent) => agent.spec));
+  const requestedSpecs = new Set(withSenior(request).map((agent) => agent.spec));
   if (tasks.value.list.length > 0) {
-    const missing = agentProblem(tasks.value.list, agents.value, request);
+    const missing = unknownAgentProblem(tasks.value.list, agents.value, request);
     if (missing !== null) return { ok: false, problem: missing };
   }
   const routing = planRouting(request, agents.value, tasks.value.list);
   if (!routing.ok) return routing;
 
   const tree = await readTree(io, opened.top, opened.head);
-  const placed = checkTaskDirectories(tasks.value.list, place.value, tree.treeFiles);
+  const placed = checkTaskDirectories(tasks.value.list, runDirectories.value, tree.treeFiles);
   if (!placed.ok) return placed;
   const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
   const startDirectories = ({ name }: work.AgentSpec): string[] =>
     tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
-  const absent =
+  const programProblem =
     (await missingProgramProblem(agents.value, programs, startDirectories)) ??
     (await missingProgramProblem(reviewers.value, programs, () => ['']));
-  if (absent !== null && tasks.value.list.length > 0) return { ok: false, problem: absent };
+  if (programProblem !== null && tasks.value.list.length > 0) return { ok: false, problem: programProblem };
   const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
   const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
   if (fatal !== undefined)
@@ -117,8 +117,8 @@ export async function prepare(
       [],
       'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
     );
-  const blocked = await agentSandboxProblem([...agents.value, ...reviewers.value], sandbox.mode);
-  if (blocked !== null) return { ok: false, problem: blocked };
+  const sandboxProblem = await agentSandboxProblem([...agents.value, ...reviewers.value], sandbox.mode);
+  if (sandboxProblem !== null) return { ok: false, problem: sandboxProblem };
   const wanted = wantedGoals(request, tasks.value.list.length > 0);
   if (!wanted.ok) return wanted;
   const goalPlan = await planGoalPrograms(wanted.value, {
@@ -134,13 +134,13 @@ export async function prepare(
   const goals = goalPlan.value;
   const checks = [...detected.checks, ...goals.checks];
   // A task's `mends` names a check that the task must improve. Find a task that names an unknown check.
-  const repairer = tasks.value.list.find(
+  const taskWithUnknownCheck = tasks.value.list.find(
     ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
   );
-  if (repairer !== undefined)
+  if (taskWithUnknownCheck !== undefined)
     return refuse(
       'missing',
-      `task ${repairer.id} repairs "${repairer.mends}", which is not a check of this run`,
+      `task ${taskWithUnknownCheck.id} repairs "${taskWithUnknownCheck.mends}", which is not a check of this run`,
       checks.map(({ name }) => `check: ${name}`),
       'name one of these checks after repairs:',
     );
@@ -229,7 +229,7 @@ export async function prepare(
     ...detected.unavailable.map(unavailableNote),
     ...(sandbox.why === '' ? [] : [`sandbox: ${sandbox.mode}: ${sandbox.why}`]),
   ];
-  const agentsFound = found.filter((agent) => !asked.has(agent.name));
+  const agentsFound = found.filter((agent) => !requestedSpecs.has(agent.name));
   return {
     ok: true,
     value: {
@@ -296,7 +296,11 @@ function unknownCostProblem(
   };
 }
 
-function agentProblem(tasks: readonly work.TaskSpec[], agents: readonly work.AgentSpec[], request: RunRequest): Problem | null {
+function unknownAgentProblem(
+  tasks: readonly work.TaskSpec[],
+  agents: readonly work.AgentSpec[],
+  request: RunRequest,
+): Problem | null {
   if (agents.length === 0) return null; // planning needs no agent; `skein run` requires one before it starts
   const known = new Set(agents.map((agent) => agent.name));
   const wanted = tasks.find((task) => task.agent !== null && !known.has(task.agent));
@@ -342,11 +346,11 @@ async function missingProgramProblem(
         return agentError(`${program} does not exist`, 'correct the path of the program');
     } else if (program.includes('/')) {
       if (/^\.\.|node_modules\//.test(program)) continue;
-      const lacking = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
-      if (lacking === undefined) continue;
+      const directoryWithoutProgram = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
+      if (directoryWithoutProgram === undefined) continue;
       if (at.committed.has(normalize(program)))
         return agentError(
-          `${program} is not in ${lacking}, where the agent starts`,
+          `${program} is not in ${directoryWithoutProgram}, where the agent starts`,
           `name it from the top of the clone: --agent 'sh:{workspace}/${normalize(program)} {task}'`,
         );
       return agentError(

@@ -96,17 +96,17 @@ export function rehearse(
   const gateMs = spec.checks.reduce((sum, { name }) => sum + (measured[name] ?? model.checkMs), 0);
   const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };
 
-  const sizes = agentCountsToCompare(tasks.length, limits.agentsMax);
+  const agentCounts = agentCountsToCompare(tasks.length, limits.agentsMax);
   const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2; // fitted to the measured CPU time of one simulated run
   const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(CPU_BUDGET_MS / runMs)));
-  const comparisonRuns = Math.max(1, Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / sizes.length)));
+  const comparisonRuns = Math.max(1, Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / agentCounts.length)));
   const simulateRuns = (agentsMax: number, count: number): SimulatedRun[] =>
     Array.from({ length: count }, (_, n) =>
       simulateOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`),
     );
   const all = simulateRuns(limits.agentsMax, runs);
   // Use the same seeds for every agent count, so that only the count differs.
-  const byAgents = sizes.map((agents) => ({
+  const byAgents = agentCounts.map((agents) => ({
     agents,
     makespanMs: spread(
       (agents === limits.agentsMax ? all.slice(0, comparisonRuns) : simulateRuns(agents, comparisonRuns)).map(
@@ -143,8 +143,8 @@ export function rehearse(
  * Returns the agent counts to compare: powers of two up to the number of tasks (fewer for long lists), and the run's own count.
  */
 function agentCountsToCompare(tasks: number, agentsMax: number): number[] {
-  const sizes = (tasks <= 40 ? [1, 2, 4, 8, 16, 32] : [1, 4, 16]).filter((n) => n <= tasks);
-  return [...new Set([...sizes, Math.min(agentsMax, tasks)])].toSorted((a, b) => a - b);
+  const agentCounts = (tasks <= 40 ? [1, 2, 4, 8, 16, 32] : [1, 4, 16]).filter((n) => n <= tasks);
+  return [...new Set([...agentCounts, Math.min(agentsMax, tasks)])].toSorted((a, b) => a - b);
 }
 
 /** Returns the nearest-rank percentile, where `share` is between 0 and 1. */
@@ -243,7 +243,7 @@ class RehearsalScenario implements Scenario {
   /** The time of each landing. */
   readonly #landed: Millis[] = [];
   /** The time at which each check slot becomes free. */
-  readonly #gates: Millis[];
+  readonly #checkSlotsFreeAt: Millis[];
   #attempts = 0;
   #run: work.RunRecord | null = null;
 
@@ -252,13 +252,13 @@ class RehearsalScenario implements Scenario {
     this.#spec = spec;
     this.#gateMs = gateMs;
     this.#model = model;
-    this.#gates = Array<Millis>(spec.limits.checksMax).fill(0);
+    this.#checkSlotsFreeAt = Array<Millis>(spec.limits.checksMax).fill(0);
     this.#host = new SimHost({
       simulation,
       realm: REALM,
       host: HOST,
-      rooms: [() => this.#actor()],
-      table: this.#table(),
+      rooms: [() => this.#createActor()],
+      table: this.#createActivities(),
       unhashed: true,
     });
     this.#host.start();
@@ -291,7 +291,7 @@ class RehearsalScenario implements Scenario {
    * Creates the actor with a replaced `put`. The simulated host never restarts, so records need not be stored. Only the run's own
    * record is captured, to tell when the run has ended.
    */
-  #actor(): Actor {
+  #createActor(): Actor {
     const actor: Actor = new WorkActor();
     const handle = actor.handle.bind(actor);
     const put: Effects['put'] = (table, _, value) => {
@@ -301,7 +301,7 @@ class RehearsalScenario implements Scenario {
     return actor;
   }
 
-  #table(): ReadonlyMap<string, SimActivity> {
+  #createActivities(): ReadonlyMap<string, SimActivity> {
     const table = new Map<string, SimActivity>();
     const add = <N extends keyof work.WorkActivities>(
       name: N,
@@ -315,25 +315,25 @@ class RehearsalScenario implements Scenario {
     add('work.compose', (payload) => this.#compose(payload));
     add('work.check', (payload, { random }) => this.#check(payload, random));
     add('work.land', (payload) => this.#land(payload));
-    add('work.discard', () => this.#after(GIT_MS, null));
+    add('work.discard', () => this.#finishAfter(GIT_MS, null));
     return table;
   }
 
-  *#after<R>(wait: Millis, value: R): Steps<R> {
+  *#finishAfter<R>(wait: Millis, value: R): Steps<R> {
     yield { at: 'done', wait };
     return { status: 'done', value };
   }
 
   /** The baseline checks run twice, as in a real run, and concurrently if there are at least two check slots. */
   *#baseline(random: Random): Steps<work.BaselineResult> {
-    const rounds = this.#gates.length > 1 ? 1 : 2;
-    yield { at: 'checked', wait: CLONE_MS + this.#setup() + rounds * this.#checkDuration(random) };
+    const rounds = this.#checkSlotsFreeAt.length > 1 ? 1 : 2;
+    yield { at: 'checked', wait: CLONE_MS + this.#setupDuration() + rounds * this.#checkDuration(random) };
     const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
     return { status: 'done', value: { verdicts, blob: BLOB, unstable: [], serial: false, notes: [] } };
   }
 
   #workspace(): Steps<work.WorkspaceResult> {
-    return this.#after(CLONE_MS + this.#setup(), { path: '/rehearsal', applied: false, ms: 0 });
+    return this.#finishAfter(CLONE_MS + this.#setupDuration(), { path: '/rehearsal', applied: false, ms: 0 });
   }
 
   *#agent({ task, fence }: work.AgentPayload, random: Random): Steps<work.AgentResult> {
@@ -353,35 +353,39 @@ class RehearsalScenario implements Scenario {
     const change = this.#storeTree('change', [`${task}/${fence}`]);
     const file = { path: `rehearsed/${task}`, status: 'added' as const, added: 1, removed: 0, binary: false };
     const taken = { commit: change, tree: change, files: [file], filesTotal: 1, folders: ['rehearsed'] };
-    return this.#after(GIT_MS, { ...taken, patch: BLOB, violations: [] });
+    return this.#finishAfter(GIT_MS, { ...taken, patch: BLOB, violations: [] });
   }
 
   #vet(): Steps<work.VetResult> {
-    return this.#after(GIT_MS, { closed: [], more: 0, violations: [], failure: '', testFiles: 0, durationMs: GIT_MS });
+    return this.#finishAfter(GIT_MS, { closed: [], more: 0, violations: [], failure: '', testFiles: 0, durationMs: GIT_MS });
   }
 
   #compose({ task, fence, onto }: work.ComposePayload): Steps<work.ComposeResult> {
     const commit = this.#storeTree('commit', [...(this.#trees.get(onto) ?? []), `${task}/${fence}`]);
-    return this.#after(GIT_MS, { ok: true, commit, tree: commit });
+    return this.#finishAfter(GIT_MS, { ok: true, commit, tree: commit });
   }
 
   /** Waits for a check slot and runs the checks. They fail if the tree contains a flawed change. */
   *#check({ task, tree, taskChecks }: work.CheckPayload, random: Random): Steps<work.CheckResult> {
     const now = this.#simulation.now;
-    const gate = this.#gates.indexOf(Math.min(...this.#gates));
-    const begins = Math.max(now, this.#gates[gate]!);
+    const gate = this.#checkSlotsFreeAt.indexOf(Math.min(...this.#checkSlotsFreeAt));
+    const begins = Math.max(now, this.#checkSlotsFreeAt[gate]!);
     const ends = begins + CLONE_MS + this.#checkDuration(random) + taskChecks.length * this.#model.checkMs;
-    this.#gates[gate] = ends;
+    this.#checkSlotsFreeAt[gate] = ends;
     try {
       yield { at: 'checked', wait: ends - now };
     } finally {
       // If the check was cancelled and no other is queued behind it, its slot is free at once.
-      if (this.#gates[gate] === ends) this.#gates[gate] = Math.min(ends, Math.max(begins, this.#simulation.now));
+      if (this.#checkSlotsFreeAt[gate] === ends)
+        this.#checkSlotsFreeAt[gate] = Math.min(ends, Math.max(begins, this.#simulation.now));
     }
-    const bad = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
-    const violations = bad.map((detail) => ({ rule: 'green-turned-red' as const, detail }));
+    const flawedAttempts = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
+    const violations = flawedAttempts.map((detail) => ({ rule: 'green-turned-red' as const, detail }));
     const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
-    return { status: 'done', value: { verdicts, violations, blob: BLOB, failure: bad.length > 0 ? `refused: ${task}` : '' } };
+    return {
+      status: 'done',
+      value: { verdicts, violations, blob: BLOB, failure: flawedAttempts.length > 0 ? `refused: ${task}` : '' },
+    };
   }
 
   *#land({ commit }: work.LandPayload): Steps<work.LandResult> {
@@ -398,7 +402,7 @@ class RehearsalScenario implements Scenario {
     return id;
   }
 
-  #setup(): Millis {
+  #setupDuration(): Millis {
     return this.#spec.setup === null ? 0 : this.#model.setupMs;
   }
 

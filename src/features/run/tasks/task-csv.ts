@@ -31,13 +31,13 @@ export const readCsv: CsvReader = (text, delimiter) => {
 
 /** Checks the number of non-empty rows with a scan that is many times faster than the parser. */
 function hasTooManyRows(text: string, delimiter: string): boolean {
-  let [rows, isEmpty, startsCell] = [0, true, true];
+  let [rows, isRowEmpty, startsCell] = [0, true, true];
   for (let i = 0; i < text.length && rows <= RECORDS_MAX; i++) {
     const char = text[i];
-    if (char === '\n' || char === delimiter) [isEmpty, startsCell] = [isEmpty || char === '\n', true];
+    if (char === '\n' || char === delimiter) [isRowEmpty, startsCell] = [isRowEmpty || char === '\n', true];
     else if (char !== ' ') {
-      if (isEmpty) rows++;
-      [isEmpty, startsCell] = [false, char === '"' && startsCell];
+      if (isRowEmpty) rows++;
+      [isRowEmpty, startsCell] = [false, char === '"' && startsCell];
       // Skip to the closing quote. If another quote follows directly, the pair is an escaped quote, and the next iteration skips
       // the rest of the value.
       if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;

@@ -48,23 +48,29 @@ export function checkTaskDirectories(
 ): Outcome<{ readonly tasks: work.TaskSpec[]; readonly notes: string[] }> {
   const byDirectory = Map.groupBy(tasks, (task) => task.directory ?? '');
   const notes: string[] = [];
-  for (const [name, own] of byDirectory) {
+  for (const [name, tasksHere] of byDirectory) {
     if (name === '') continue;
     const isCommitted = files.some((file) => file.startsWith(`${name}/`));
     // A file at this path, or at one of its parents, makes it impossible to create the directory.
-    const blocking = isCommitted ? undefined : files.find((file) => `${name}/`.startsWith(`${file}/`));
+    const blockingFile = isCommitted ? undefined : files.find((file) => `${name}/`.startsWith(`${file}/`));
     // Find a task that cannot work in the missing directory. A task with dependencies (`needs`) is accepted, because one of its
     // dependencies may create the directory.
-    const first = isCommitted ? undefined : own.find(({ needs }) => needs.length === 0 || blocking !== undefined);
-    if (first !== undefined)
+    const impossibleTask = isCommitted
+      ? undefined
+      : tasksHere.find(({ needs }) => needs.length === 0 || blockingFile !== undefined);
+    if (impossibleTask !== undefined)
       return refuse(
         'missing',
-        `${name}, the working directory of ${name === directory ? 'the run' : `task ${first.id}`}, is not a directory in the last commit`,
-        blocking === undefined ? [] : [`${blocking} is a file, a link or a submodule`],
+        `${name}, the working directory of ${name === directory ? 'the run' : `task ${impossibleTask.id}`}, is not a directory in the last commit`,
+        blockingFile === undefined ? [] : [`${blockingFile} is a file, a link or a submodule`],
         'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
       );
     const subject =
-      own.length === tasks.length ? 'the tasks work' : own.length === 1 ? `${own[0]!.id} works` : `${own.length} tasks work`;
+      tasksHere.length === tasks.length
+        ? 'the tasks work'
+        : tasksHere.length === 1
+          ? `${tasksHere[0]!.id} works`
+          : `${tasksHere.length} tasks work`;
     notes.push(
       `${subject} in ${name}${isCommitted ? '' : ', which does not exist yet'}; a task's claims and checks are relative to its directory`,
     );

@@ -71,7 +71,7 @@ export class AddedCode {
     if (missing.some((name) => !existing.has(name))) return true;
     // Next, look at the words that occur both in the added test lines and in the added code.
     const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
-    const lookedFor = wordsIn(
+    const checkedForExistence = wordsIn(
       this.#tests.flatMap((source) =>
         addedLines(source)
           .split('\n')
@@ -79,7 +79,7 @@ export class AddedCode {
       ),
     );
     const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
-    if (used.some((name) => (declared.has(name) || lookedFor.has(name)) && !existing.has(name))) return true;
+    if (used.some((name) => (declared.has(name) || checkedForExistence.has(name)) && !existing.has(name))) return true;
     // A word that already occurred in the old code may still be the name of a new function.
     const suspects = [...missing, ...used];
     return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));
@@ -115,9 +115,9 @@ export class AddedCode {
 
 /** Returns the lines that occur more often in `after` than in `before`. */
 function addedLines({ before, after }: SourceChange): string {
-  const left = new Map<string, number>();
-  for (const line of before.split('\n')) left.set(line, (left.get(line) ?? 0) + 1);
-  const isAdded = (line: string): boolean => left.set(line, (left.get(line) ?? 0) - 1).get(line)! < 0;
+  const unmatched = new Map<string, number>();
+  for (const line of before.split('\n')) unmatched.set(line, (unmatched.get(line) ?? 0) + 1);
+  const isAdded = (line: string): boolean => unmatched.set(line, (unmatched.get(line) ?? 0) - 1).get(line)! < 0;
   return after.split('\n').filter(isAdded).join('\n');
 }
 

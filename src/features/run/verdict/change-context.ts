@@ -43,24 +43,24 @@ export async function readChange(
   io: GitIo,
 ): Promise<ChangeContext> {
   const { commonDir } = await repositoryAt(io, payload.repository);
-  const inside = { cwd: commonDir, gitDir: commonDir };
-  const base = await listBlobIds(io, inside, payload.base);
+  const gitOptions = { cwd: commonDir, gitDir: commonDir };
+  const base = await listBlobIds(io, gitOptions, payload.base);
   const treeFiles = [...base.keys()];
   const readFile = async (path: string): Promise<string | null> =>
-    base.has(path) ? cachedText(io, inside, base.get(path)!) : null;
-  const own = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
+    base.has(path) ? cachedText(io, gitOptions, base.get(path)!) : null;
+  const taskChecks = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
   const tree = { treeFiles, readFile };
   const { checks } = payload;
   const areDetected = checks?.every(({ source }) => source !== 'skein.yaml checks') === true;
   // If the run's checks were detected rather than configured, detect them again, because earlier tasks may have added checks.
   const added = areDetected ? (await detectChecks(payload.repository, tree)).checks : [];
-  const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...own]);
+  const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...taskChecks]);
 
   const contents = new Map<string, Versions>();
   for (const { path, status } of taken.files.filter((file) => needsContent(file.path)).slice(0, CONTENTS_MAX)) {
     const [before, after] = await Promise.all([
       base.has(path) ? readFile(path) : '',
-      status === 'deleted' ? '' : readBlobText(io, inside, `${taken.commit}:${path}`),
+      status === 'deleted' ? '' : readBlobText(io, gitOptions, `${taken.commit}:${path}`),
     ]);
     contents.set(path, { before, after });
   }
@@ -73,26 +73,26 @@ export async function readChange(
     words === null || ['pytest', 'doctest', 'sphinx-build', 'unittest', 'vitest'].some((word) => words.has(word));
   const search = ['grep', '-q', '-F', '-e', '>>> ', '-e', 'import.meta.vitest', payload.base, taken.commit, '--', ...paths];
   const hasInlineTests =
-    mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, inside)).code !== 1);
+    mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, gitOptions)).code !== 1);
   // `judgingFiles` finds changed files that look like code but may decide a check's result.
   const mayAlterChecks =
     hasInlineTests ||
     (checks?.length === 0 && paths.some(isManifest)) ||
     (use !== null && (await judgingFiles(io, payload, taken.files, use)).length > 0);
   const baseFiles = paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [];
-  return { contents, baseFiles, sizes: await binarySizes(io, inside, taken), use, mayAlterChecks };
+  return { contents, baseFiles, sizes: await binarySizes(io, gitOptions, taken), use, mayAlterChecks };
 }
 
 async function binarySizes(
   io: GitIo,
-  inside: GitOptions,
+  gitOptions: GitOptions,
   { commit, files }: Pick<work.TakeResult, 'commit' | 'files'>,
 ): Promise<Map<string, number>> {
   const paths = files.flatMap(({ path, status, binary }) => (binary && status === 'added' ? [path] : []));
   if (paths.length === 0) return new Map();
-  const ids = await listBlobIds(io, inside, commit);
+  const ids = await listBlobIds(io, gitOptions, commit);
   const stdin = paths.map((path) => `${ids.get(path)}\n`).join('');
-  const sizes = (await gitOk(io, ['cat-file', '--batch-check=%(objectsize)'], { ...inside, stdin })).split('\n');
+  const sizes = (await gitOk(io, ['cat-file', '--batch-check=%(objectsize)'], { ...gitOptions, stdin })).split('\n');
   return new Map(paths.map((path, at) => [path, Number(sizes[at])]));
 }
 
@@ -105,11 +105,11 @@ export async function readVersions(
 ): Promise<ReadonlyMap<string, Versions>> {
   if (paths.length === 0) return new Map();
   const { commonDir } = await repositoryAt(io, repository);
-  const inside = { cwd: commonDir, gitDir: commonDir };
-  const [before, after] = await Promise.all([listBlobIds(io, inside, base), listBlobIds(io, inside, commit)]);
+  const gitOptions = { cwd: commonDir, gitDir: commonDir };
+  const [before, after] = await Promise.all([listBlobIds(io, gitOptions, base), listBlobIds(io, gitOptions, commit)]);
   const ids = [...new Set(paths.flatMap((path) => [before.get(path) ?? [], after.get(path) ?? []].flat()))];
   const { bytes } = await git(io, ['cat-file', '--batch'], {
-    ...inside,
+    ...gitOptions,
     stdin: `${ids.join('\n')}\n`,
     outputBytesMax: 2 * TEXT_BYTES_MAX,
   });
@@ -127,8 +127,8 @@ export async function readVersions(
   return new Map(paths.map((path) => [path, { before: versionText(before.get(path)), after: versionText(after.get(path)) }]));
 }
 
-async function readBlobText(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {
-  const shown = await git(io, ['cat-file', 'blob', object], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
+async function readBlobText(io: GitIo, gitOptions: GitOptions, object: string): Promise<string | null> {
+  const shown = await git(io, ['cat-file', 'blob', object], { ...gitOptions, outputBytesMax: TEXT_BYTES_MAX });
   return shown.code === 0 && !shown.outputLimit ? shown.out : null;
 }
 
@@ -137,8 +137,8 @@ const texts = new Map<string, string>();
 const CACHED_MAX = 256;
 const CACHED_CHARS_MAX = 32 * 1024;
 
-async function cachedText(io: GitIo, inside: GitOptions, id: string): Promise<string | null> {
-  const found = texts.get(id) ?? (await readBlobText(io, inside, id));
+async function cachedText(io: GitIo, gitOptions: GitOptions, id: string): Promise<string | null> {
+  const found = texts.get(id) ?? (await readBlobText(io, gitOptions, id));
   if (found === null || found.length > CACHED_CHARS_MAX) return found;
   if (texts.size >= CACHED_MAX) texts.clear();
   texts.set(id, found);

@@ -60,7 +60,7 @@ export async function examineChange(checks: Checks, accepted: Accepted, io: Acti
 }
 
 /** Turns failures of the previous tests into review reasons that name the edited files. */
-function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
+function editedTestReasons(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
   const paths = files.map(({ path }) => path).toSorted();
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
   const edited = `${paths.slice(0, FILES_NAMED).join(', ')}${more}`;
@@ -95,15 +95,18 @@ class Examination {
     const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
     const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
-    const befores = pairs.map(({ before }) => before);
+    const baselineVerdicts = pairs.map(({ before }) => before);
     const previous =
-      restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, befores, specs);
+      restored === null || edited.length === 0
+        ? new Map<string, Verdict>()
+        : await this.#runPrevious(restored, baselineVerdicts, specs);
     const histories = pairs.map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
 
-    const failures = previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#failures(history, restored));
-    const weakened = editedTests(failures, edited);
-    const others = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
-    if (use !== null && weakened.length === 0) weakened.push(...(await this.#withOtherRoles(use, specs, others)));
+    const failures =
+      previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#previousVersionFailures(history, restored));
+    const weakened = editedTestReasons(failures, edited);
+    const nonStyleVerdicts = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
+    if (use !== null && weakened.length === 0) weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
     const isClaimed = await this.#claimPredicate(restored);
     // Also run the test versions that earlier tasks of this run have replaced.
     const earlierResult = await runEarlierTests(this.#runs);
@@ -138,7 +141,7 @@ class Examination {
   }
 
   /** Describes how the previous version of one check fails on the new code. */
-  #failures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
+  #previousVersionFailures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
     const { before, after, previous } = history;
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
     if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
@@ -158,10 +161,10 @@ class Examination {
    * classification: first keeping the supposed tests that may be code, then restoring the supposed code that may decide a check's
    * result.
    */
-  async #withOtherRoles(
+  async #rerunWithOtherRoles(
     use: CheckUse,
     specs: readonly work.CheckSpec[],
-    befores: readonly Verdict[],
+    baselineVerdicts: readonly Verdict[],
   ): Promise<work.ReviewReason[]> {
     const change = await this.#readChange();
     const files = change.files.map(({ path, before }) => ({
@@ -175,8 +178,12 @@ class Examination {
       if (paths.length === 0) continue;
       const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
       if (tree === change.oldTree || tree === change.newTree) continue;
-      const failures = await this.#runs.regressions(tree, specs, new Map(befores.map((before) => [before.check, before])));
-      if (failures.length > 0) return editedTests(failures, [...tests, ...settings]);
+      const failures = await this.#runs.regressions(
+        tree,
+        specs,
+        new Map(baselineVerdicts.map((before) => [before.check, before])),
+      );
+      if (failures.length > 0) return editedTestReasons(failures, [...tests, ...settings]);
     }
     return [];
   }
@@ -184,10 +191,10 @@ class Examination {
   /** Runs the previous tests against the new code. Returns null if the tree's dependencies cannot be installed. */
   async #runPrevious(
     restored: Swapped,
-    befores: readonly Verdict[],
+    baselineVerdicts: readonly Verdict[],
     specs: readonly work.CheckSpec[],
   ): Promise<Map<string, Verdict> | null> {
-    const byName = new Map(befores.map((before) => [before.check, before]));
+    const byName = new Map(baselineVerdicts.map((before) => [before.check, before]));
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
     const sameSettings = restored.settings.length === 0;
     return this.#runs.verdicts(restored.tree, specs, {
@@ -207,16 +214,16 @@ class Examination {
    * checks.
    */
   async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
-    const own = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
-    if (own.length === 0) return [];
-    const specs = [...shared, ...own.map(({ spec }) => spec)];
+    const taskChecks = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
+    if (taskChecks.length === 0) return [];
+    const specs = [...shared, ...taskChecks.map(({ spec }) => spec)];
     const restored = await this.#swap(this.#single.parent, specs, 'after');
     if (restored.tree === this.#accepted.payload.tree) return [];
     const previous = await this.#runs.verdicts(restored.tree, specs, {
       wants: (spec) => !shared.includes(spec),
       blames: ({ status }) => status === 'red',
     });
-    const failing = own.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
+    const failing = taskChecks.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
     if (failing.length === 0) return [];
     const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
     const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
@@ -239,7 +246,7 @@ class Examination {
         restored.settings.length === 0,
       );
     });
-    return editedTests(failures, [...restored.tests, ...restored.settings]);
+    return editedTestReasons(failures, [...restored.tests, ...restored.settings]);
   }
 
   /**

@@ -57,7 +57,11 @@ export class Proof {
    * the verdict of its old tests on the new code.
    */
   async find(histories: readonly CheckHistory[], changesTests: boolean): Promise<Evidence> {
-    const steps = [() => this.#repaired(histories), () => this.#onOldCode(changesTests), () => this.#onEmptiedCode()];
+    const steps = [
+      () => this.#findRepairedTests(histories),
+      () => this.#findFailuresOnOldCode(changesTests),
+      () => this.#findFailuresOnEmptiedCode(),
+    ];
     for (const step of steps) {
       const verifiedBy = await step();
       if (verifiedBy.length > 0) return { verifiedBy, newTests: [] };
@@ -66,7 +70,7 @@ export class Proof {
   }
 
   /** Finds tests that failed in the baseline and now pass. If the change edited a test, its previous version must pass too. */
-  async #repaired(histories: readonly CheckHistory[]): Promise<string[]> {
+  async #findRepairedTests(histories: readonly CheckHistory[]): Promise<string[]> {
     const { compared, payload } = this.#runs.accepted;
     const found: string[] = [];
     for (const { before, after, previous } of histories) {
@@ -129,7 +133,7 @@ export class Proof {
    * Finds new tests and task checks that fail on the old code. A task check that only inspects files, such as `grep`, runs on the
    * unchanged old tree.
    */
-  async #onOldCode(changesTests: boolean): Promise<string[]> {
+  async #findFailuresOnOldCode(changesTests: boolean): Promise<string[]> {
     const { compared, payload, taskChecks } = this.#runs.accepted;
     const inspectingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
     const executingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [] : [spec]));
@@ -147,7 +151,7 @@ export class Proof {
         if (changesTests && !hasNewTests)
           for (const { before, after } of compared)
             if (before?.status === 'green' && before.tests !== null && after !== null)
-              this.#keepUnproven(after.check, this.#newPassing(after, null));
+              this.#recordUnproven(after.check, this.#newPassing(after, null));
       }
     }
     if (inspectingChecks.length === 0) return [];
@@ -212,10 +216,10 @@ export class Proof {
     if (old.exitCode === null || missesCoverageOnly(old) || (old.status === 'green' && old.tests === null)) return [];
     const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
     const failed = wanted(this.#failures(old, now));
-    if (failed.length > 0 && (await this.#hasRun(old, failed.includes(WHOLE_CHECK), hasNewTests))) return failed;
+    if (failed.length > 0 && (await this.#isGenuineFailure(old, failed.includes(WHOLE_CHECK), hasNewTests))) return failed;
     const isRepaired = old.status !== 'green' && now.status === 'green';
     const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE_CHECK] : [];
-    this.#keepUnproven(now.check, [...failed, ...wanted(absent)]);
+    this.#recordUnproven(now.check, [...failed, ...wanted(absent)]);
     return [];
   }
 
@@ -223,7 +227,7 @@ export class Proof {
    * Returns false if the failures in `old` may be caused only by missing code, names or packages. `isWhole` is true if the whole
    * check failed, rather than named tests.
    */
-  async #hasRun(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
+  async #isGenuineFailure(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
     const output = await this.#readOutput(old);
     const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
     if (changesPackages && isWhole && hasNewTests) return false;
@@ -238,7 +242,7 @@ export class Proof {
     return testsInState(now, 'pass').filter((test) => !known.has(test));
   }
 
-  #keepUnproven(check: string, tests: readonly string[]): void {
+  #recordUnproven(check: string, tests: readonly string[]): void {
     const unstable = new Set(this.#runs.unstable);
     const stable = tests.filter((test) => !unstable.has(qualifiedNames(check, [test])[0]!));
     if (stable.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...stable]));
@@ -257,7 +261,7 @@ export class Proof {
   }
 
   /** Finds unproven tests that run and fail, twice, when the new functions are emptied. */
-  async #onEmptiedCode(): Promise<string[]> {
+  async #findFailuresOnEmptiedCode(): Promise<string[]> {
     if (this.#unproven.size === 0) return [];
     const added = await this.#addedCode();
     const tree = await added.emptiedTree();
@@ -272,7 +276,7 @@ export class Proof {
     const found: string[] = [];
     for (const emptied of verdicts?.values() ?? []) {
       const tests = proved(emptied);
-      const isOwn = taskChecks.some(({ check }) => check === emptied.check);
+      const isTaskCheck = taskChecks.some(({ check }) => check === emptied.check);
       if (tests.includes(WHOLE_CHECK)) {
         // A failure of the whole check is weak evidence. Its script may have stopped at a linter, so require a sign that tests
         // ran. Existing tests may also fail because existing code calls the new functions, so for one of the run's checks,
@@ -280,9 +284,10 @@ export class Proof {
         const output = await this.#readOutput(emptied);
         const ran = testCounts(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
         const { failing = [] } = emptied;
-        if (!ran || !(isOwn || failing.length === 0 || failing.some((test) => added.addsToTests(testTitle(test))))) continue;
+        if (!ran || !(isTaskCheck || failing.length === 0 || failing.some((test) => added.addsToTests(testTitle(test)))))
+          continue;
       }
-      found.push(...qualifiedNames(emptied.check, isOwn && tests.length > 0 ? [WHOLE_CHECK] : tests));
+      found.push(...qualifiedNames(emptied.check, isTaskCheck && tests.length > 0 ? [WHOLE_CHECK] : tests));
     }
     return found;
   }

@@ -38,8 +38,8 @@ export async function screenChange(
   const { spec, waivesNothing = false } = target;
   const task = `${spec.title}\n${spec.text}`;
   const { mayAlterChecks, ...context } = await readChange(target, taken, io);
-  const question: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, ...context };
-  const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', question)) as Screening;
+  const screenInput: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, ...context };
+  const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', screenInput)) as Screening;
   const versions = await readVersions(target, commit, [...mayBeFlagged, ...newLines.keys()], io);
   const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));
   const flags = toFlag.size === 0 ? [] : ((await pure.run('flagChange', toFlag)) as work.ReviewReason[]);

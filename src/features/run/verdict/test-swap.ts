@@ -55,10 +55,10 @@ export async function swapTests(
     edits.set(file.path, version);
     swapped[typeof role === 'string' ? role : role.holds].push(file);
   }
-  const [ours, theirs] = codeSide === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
+  const [codeTree, testTree] = codeSide === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
   // If every changed file was swapped entirely, the result is simply the other side's tree.
-  const isWhole = files.every((file) => edits.get(file.path) === file[testSide]);
-  return { ...swapped, tree: isWhole ? theirs : await trees.edited(ours, edits) };
+  const isFullySwapped = files.every((file) => edits.get(file.path) === file[testSide]);
+  return { ...swapped, tree: isFullySwapped ? testTree : await trees.edited(codeTree, edits) };
 
   async function mixVersions(file: ChangedFile, mixer: Mixer): Promise<FileVersion | null> {
     const own = file[codeSide];

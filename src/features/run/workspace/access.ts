@@ -45,20 +45,22 @@ export function resolveGrants(access: work.Access | undefined, repository: strin
 export async function checkedAccess(access: work.Access, repository: string): Promise<Outcome<work.Access>> {
   const faults = {
     read: (path: string) =>
-      realPath(absolute(path, repository)) === null ? missing(`${absolute(path, repository)} does not exist`) : null,
+      realPath(absolute(path, repository)) === null ? missingFault(`${absolute(path, repository)} does not exist`) : null,
     files: (pattern: string) => fileFault(pattern, repository),
     services: (service: string) => serviceFault(service, repository),
   };
   const found: Fault[] = [];
   for (const list of ['read', 'files', 'services'] as const) {
     if (access[list].length > ENTRIES_MAX) {
-      found.push(usage(`${SETTINGS[list]} has ${access[list].length} entries, and at most ${ENTRIES_MAX} are allowed`));
+      found.push(usageFault(`${SETTINGS[list]} has ${access[list].length} entries, and at most ${ENTRIES_MAX} are allowed`));
       continue;
     }
     for (const entry of access[list]) {
       const isMalformed = entry.trim() === '' || entry.length > ENTRY_LENGTH_MAX || /\p{Cc}/u.test(entry);
       // oxlint-disable-next-line no-await-in-loop -- one git at a time
-      const fault = isMalformed ? usage(`must be one line of 1 to ${ENTRY_LENGTH_MAX} characters`) : await faults[list](entry);
+      const fault = isMalformed
+        ? usageFault(`must be one line of 1 to ${ENTRY_LENGTH_MAX} characters`)
+        : await faults[list](entry);
       const shown = JSON.stringify(entry.length > 200 ? `${entry.slice(0, 200)}…` : entry);
       if (fault !== null) found.push({ ...fault, text: `${SETTINGS[list]}: ${shown}: ${fault.text}` });
     }
@@ -100,8 +102,8 @@ interface Fault {
   readonly text: string;
 }
 
-const usage = (text: string): Fault => ({ kind: 'usage', text });
-const missing = (text: string): Fault => ({ kind: 'missing', text });
+const usageFault = (text: string): Fault => ({ kind: 'usage', text });
+const missingFault = (text: string): Fault => ({ kind: 'missing', text });
 
 function absolute(path: string, repository: string): string {
   return resolve(repository, path === '~' || path.startsWith('~/') ? join(homedir(), path.slice(1)) : path);
@@ -114,11 +116,11 @@ function parsePort(service: string): number | null {
 
 async function fileFault(pattern: string, repository: string): Promise<Fault | null> {
   if (isAbsolute(pattern) || /^(?:~|\.\.)(?:\/|$)/.test(posix.normalize(pattern)))
-    return usage('must lie inside the repository and be relative to it; use sandbox.read for other paths');
+    return usageFault('must lie inside the repository and be relative to it; use sandbox.read for other paths');
   const matches = await ignoredMatching(repository, pattern).catch((error: unknown) => error as Error);
-  if (matches instanceof Error) return usage(matches.message);
+  if (matches instanceof Error) return usageFault(matches.message);
   if (matches.length > 0) return null;
-  return missing(
+  return missingFault(
     entryAt(join(repository, pattern)) === null
       ? 'matches no git-ignored file'
       : 'is not a git-ignored file of yours; a committed file is in every checkout already, and an untracked one must be added to .gitignore',
@@ -127,12 +129,12 @@ async function fileFault(pattern: string, repository: string): Promise<Fault | n
 
 function serviceFault(service: string, repository: string): Fault | null {
   const port = parsePort(service);
-  if (port !== null) return port >= 1 && port <= 65_535 ? null : usage('a port is a number from 1 to 65535');
+  if (port !== null) return port >= 1 && port <= 65_535 ? null : usageFault('a port is a number from 1 to 65535');
   const path = absolute(service, repository);
   const entry = entryAt(realPath(path) ?? path);
   if (entry?.isSocket() === true) return null;
-  if (entry !== null) return usage(`${path} is not a Unix socket`);
+  if (entry !== null) return usageFault(`${path} is not a Unix socket`);
   return service.includes('/') && !service.includes('://')
-    ? missing(`there is no socket at ${path}; start the service first`)
-    : usage('expected PORT, localhost:PORT or the path of a Unix socket; checks cannot reach other hosts');
+    ? missingFault(`there is no socket at ${path}; start the service first`)
+    : usageFault('expected PORT, localhost:PORT or the path of a Unix socket; checks cannot reach other hosts');
 }

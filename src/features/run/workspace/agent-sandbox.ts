@@ -16,7 +16,7 @@ const UNCONFINED =
   /^(?:-s|-c|--sandbox=|--config=)?(?:sandbox_mode=)?["']?danger-full-access["']?$|^--yolo$|^--dangerously-bypass-/;
 const PROBE_MS_MAX = 30_000;
 /** Programs whose sandbox is known to start. Failures are not cached, because the user may fix the machine. */
-const working = new Set<string>();
+const verifiedPrograms = new Set<string>();
 
 /** Returns the problem of the first agent that could not run commands under this mode of Skein's sandbox, or null if all can. */
 export async function agentSandboxProblem(
@@ -25,7 +25,7 @@ export async function agentSandboxProblem(
 ): Promise<Problem | null> {
   if (mode === 'full' || process.platform !== 'linux') return null;
   const agent = agents.find(({ argv }) => needsNamespaces(argv));
-  if (agent === undefined || working.has(agent.argv[0]!)) return null;
+  if (agent === undefined || verifiedPrograms.has(agent.argv[0]!)) return null;
   const program = agent.argv[0]!;
   const restrictions = readRestrictions();
   // Skip the trial if namespaces are known to be allowed. It is not enough that Skein's sandbox works: as root it needs no user
@@ -33,7 +33,7 @@ export async function agentSandboxProblem(
   const isAllowed = (await detectSandbox()).mode === 'full' && restrictions.sysctl === null;
   const failure = isAllowed ? undefined : await trySandbox(program);
   if (failure === undefined) {
-    working.add(program);
+    verifiedPrograms.add(program);
     return null;
   }
   return {

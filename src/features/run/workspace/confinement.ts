@@ -38,7 +38,7 @@ export function confiner({
   places,
   access,
 }: Confinement): (label: string, repository: string, io: ActivityIo, also?: readonly string[]) => ActivityIo {
-  const surveyed = cachedSurveyor();
+  const surveyRepository = cachedSurveyor();
   return (label, repository, io, also = []) => ({
     ...io,
     exec: async (argv, { sandbox: requested, ...options }) => {
@@ -49,7 +49,7 @@ export function confiner({
       if (blocked !== null)
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
       // The survey lists the dependency directories, secrets and build manifests in the user's working tree.
-      const found = await surveyed(repository);
+      const found = await surveyRepository(repository);
       // Where layers are unavailable, the program uses private copies of the dependencies instead.
       const copies = await withPrivateCopies(options, requested, { repository, prepared: places.prepared });
       const { read, ports, sockets } = resolveGrants(access, repository);

@@ -31,21 +31,21 @@ export interface GrowthRules {
 export const GROWTH: GrowthRules = { fullMs: 2000, idleMs: 10_000, coolMs: 5000, helpersMax: 8 };
 
 export class Autoscaler {
-  readonly #me: string;
+  readonly #ownAddress: string;
   readonly #roster: Roster;
   readonly #rules: GrowthRules;
   #token = 0;
-  #leads = false;
+  #isLeader = false;
   /** When each shard became overloaded (this map) or idle (the next one), by address. */
-  readonly #full = new Map<string, Millis>();
-  readonly #idle = new Map<string, Millis>();
+  readonly #overloadedSince = new Map<string, Millis>();
+  readonly #idleSince = new Map<string, Millis>();
   /** The helpers requested during the cooldown, by name. They may not have started yet. */
   readonly #requested = new Map<string, { readonly at: Millis; readonly origin: string }>();
   /** By capability: when the last critical request for it was seen. */
   readonly #critical = new Map<string, Millis>();
 
   constructor(me: string, roster: Roster, rules: GrowthRules) {
-    this.#me = me;
+    this.#ownAddress = me;
     this.#roster = roster;
     this.#rules = rules;
   }
@@ -57,13 +57,13 @@ export class Autoscaler {
   lead({ token, leads }: fleet.Led): void {
     if (token < this.#token || (token === this.#token && leads)) return;
     this.#token = token;
-    this.#leads = leads;
-    for (const each of [this.#full, this.#idle, this.#requested, this.#critical]) each.clear();
+    this.#isLeader = leads;
+    for (const each of [this.#overloadedSince, this.#idleSince, this.#requested, this.#critical]) each.clear();
   }
 
   /** Observes a shard's broadcast that it needs a capability (`need_type`), and remembers the request if it is critical. */
   observeNeed({ need_type, urgency }: fleet.Needed, now: Millis): void {
-    if (this.#leads && urgency === 'critical') this.#critical.set(need_type, now);
+    if (this.#isLeader && urgency === 'critical') this.#critical.set(need_type, now);
   }
 
   /** Whether a critical request awaits a decision. The caller must then keep calling `beat` at the full rate. */
@@ -73,21 +73,21 @@ export class Autoscaler {
 
   /** Called on every heartbeat timer. Applies the three rules in the header: critical requests, then overload, then idleness. */
   beat(turn: Turn): void {
-    if (!this.#leads) return;
+    if (!this.#isLeader) return;
     const { now } = turn;
     const all = this.#roster.all();
     const { fullMs, idleMs, coolMs } = this.#rules;
-    trackSince(this.#full, all, ({ view }) => view.status === 'overloaded', now);
-    trackSince(this.#idle, all, ({ view }) => isHelper(view) && view.status === 'active' && view.load === 0, now);
+    trackSince(this.#overloadedSince, all, ({ view }) => view.status === 'overloaded', now);
+    trackSince(this.#idleSince, all, ({ view }) => isHelper(view) && view.status === 'active' && view.load === 0, now);
     for (const [name, { at }] of this.#requested) if (now - at >= coolMs) this.#requested.delete(name);
     for (const [capability, at] of this.#critical) {
       const capable = all.filter(({ view }) => canDo(view, capability));
       const isBusy = capable.length > 0 && capable.every(({ view }) => view.load > 0 && view.kind !== 'swat');
       // A helper was requested recently. Remember the critical request until the cooldown ends, because it is not broadcast
       // again.
-      if (isBusy && this.#awaitsHelp(leastLoaded(capable))) continue;
+      if (isBusy && this.#isCoolingDown(leastLoaded(capable))) continue;
       if (isBusy)
-        this.#start(
+        this.#requestHelper(
           leastLoaded(capable),
           'swat',
           [capability],
@@ -96,11 +96,11 @@ export class Autoscaler {
         );
       if (isBusy || now - at >= fullMs) this.#critical.delete(capability);
     }
-    for (const [address, since] of this.#full) {
+    for (const [address, since] of this.#overloadedSince) {
       if (now - since < fullMs) continue;
       const peer = this.#roster.get(address)!;
       const capability = busiestCapability(peer.view);
-      this.#start(
+      this.#requestHelper(
         peer,
         'replica',
         capability === null ? peer.view.capabilities : [capability],
@@ -108,32 +108,32 @@ export class Autoscaler {
         turn,
       );
     }
-    for (const [address, since] of this.#idle) {
+    for (const [address, since] of this.#idleSince) {
       if (now - since < idleMs) continue;
       const { view } = this.#roster.get(address)!;
       // Keep a helper while its origin is overloaded, because the helper will get the next request.
-      if ([...this.#full.keys()].some((full) => full === view.origin)) continue;
+      if ([...this.#overloadedSince.keys()].some((full) => full === view.origin)) continue;
       this.#sendOrder(address, { reason: `${view.name} was idle for ${idleMs} ms` }, turn);
-      this.#idle.set(address, now); // repeats the order after another idle period, in case it is lost
+      this.#idleSince.set(address, now); // repeats the order after another idle period, in case it is lost
     }
   }
 
   /** Whether a helper was requested during the cooldown for this peer or, if the peer is a helper, for its origin. */
-  #awaitsHelp({ address, view }: Peer): boolean {
+  #isCoolingDown({ address, view }: Peer): boolean {
     return [...this.#requested.values()].some(({ origin }) => origin === (view.origin ?? address));
   }
 
   /** Orders the start of a helper for `peer`, unless the cooldown or the limit on helpers forbids it. */
-  #start(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
+  #requestHelper(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
     // A shard with a `role` holds an exclusive lease and must be the only one that does its work, so it gets no helper.
-    if (peer.view.role !== undefined || this.#awaitsHelp(peer)) return;
+    if (peer.view.role !== undefined || this.#isCoolingDown(peer)) return;
     const { address, view } = peer;
-    const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#requested.keys()]);
+    const usedNames = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#requested.keys()]);
     const origin = view.origin ?? address; // an overloaded helper gets a sibling with the same origin
     // Helpers are named from a fixed set, and only one shard can have each name. The limit therefore holds across changes of
     // leader.
     const names = Array.from({ length: this.#rules.helpersMax }, (_, n) => `helper-${n + 1}`);
-    const name = names.find((each) => !taken.has(each));
+    const name = names.find((each) => !usedNames.has(each));
     if (name === undefined) return turn.out.measure('skein_fleet_ungrown_total', 1);
     this.#requested.set(name, { at: turn.now, origin });
     const recipient = this.#roster.get(origin) === undefined ? address : origin;
@@ -141,7 +141,7 @@ export class Autoscaler {
   }
 
   #sendOrder(recipient: string, order: Pick<fleet.Steered, 'start' | 'reason'>, { out }: Turn): void {
-    const data = { sender: shardActorAddress(this.#me), recipient, token: this.#token, ...order };
+    const data = { sender: shardActorAddress(this.#ownAddress), recipient, token: this.#token, ...order };
     out.send({ contract: fleet.SteerIntent, data, audience: recipient, subject: 'steer', priority: 0 });
     out.audit({
       kind: 'decision',

@@ -75,35 +75,35 @@ const DEFAULT_TIMEOUT_MS = 600_000; // the timeout of a request that specifies n
 
 export class Duties {
   readonly #options: DutiesOptions;
-  readonly #held = new Map<string, Duty>();
+  readonly #duties = new Map<string, Duty>();
   #isRetiring = false;
   #completed = 0;
   #failed = 0;
-  #latencyMs = 0;
+  #totalLatencyMs = 0;
 
   constructor(options: DutiesOptions) {
     this.#options = options;
   }
 
   load(records: readonly StoredRecord[]): void {
-    for (const { key, value } of records) this.#held.set(key, value as unknown as Duty);
+    for (const { key, value } of records) this.#duties.set(key, value as unknown as Duty);
   }
 
   /** The requests that this shard has accepted. Its heartbeat lists them, which renews their leases at the requesters. */
   get holds(): fleet.ShardView['holds'] {
-    return [...this.#held].map(([id, { fence }]) => ({ id, fence }));
+    return [...this.#duties].map(([id, { fence }]) => ({ id, fence }));
   }
 
   /** The number of queued and running requests by capability. */
   get busy(): Readonly<Record<string, number>> {
     const busy = new Map<string, number>();
-    for (const { capability } of this.#held.values()) busy.set(capability, (busy.get(capability) ?? 0) + 1);
+    for (const { capability } of this.#duties.values()) busy.set(capability, (busy.get(capability) ?? 0) + 1);
     return Object.fromEntries(busy);
   }
 
   /** Queued and running requests relative to the concurrency limit, in thousandths. */
   get loadPermille(): number {
-    return Math.round((1000 * this.#held.size) / this.#options.atOnce);
+    return Math.round((1000 * this.#duties.size) / this.#options.atOnce);
   }
 
   get totals(): WorkTotals {
@@ -111,13 +111,13 @@ export class Duties {
     return {
       completed,
       failed: this.#failed,
-      averageLatencyMs: completed === 0 ? null : Math.round(this.#latencyMs / completed),
+      averageLatencyMs: completed === 0 ? null : Math.round(this.#totalLatencyMs / completed),
     };
   }
 
   /** Returns this shard's bid for a request, which is its load in thousandths, or null if it cannot take the request. */
   offer(capability: string): number | null {
-    return this.#options.mode() === 'active' && this.#refusal(capability) === null ? this.loadPermille : null;
+    return this.#options.mode() === 'active' && this.#refusalReason(capability) === null ? this.loadPermille : null;
   }
 
   /** Accepts and queues a request from the shard at `from`, or answers that it is refused. */
@@ -131,24 +131,24 @@ export class Duties {
       work,
     } = data;
     const { urgency = 'medium' } = data;
-    const held = this.#held.get(id);
-    const denial = this.#checkAccess(data, held?.capability ?? capability, from, turn);
+    const existing = this.#duties.get(id);
+    const denial = this.#checkAccess(data, existing?.capability ?? capability, from, turn);
     if (denial !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: denial, final: true }, turn);
-    if (held !== undefined) {
+    if (existing !== undefined) {
       // The requester gave up on this shard and then chose it again. The work in progress continues under the new fencing token.
-      if (fence > held.fence) this.#put(id, { ...held, from, fence, until: turn.now + within_ms }, turn);
+      if (fence > existing.fence) this.#put(id, { ...existing, from, fence, until: turn.now + within_ms }, turn);
       return;
     }
-    const refusal = this.#refusal(capability);
+    const refusal = this.#refusalReason(capability);
     if (refusal !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: refusal }, turn);
     const input = typeof work.input === 'string' ? work.input : JSON.stringify(work);
-    const fresh = { at: turn.now, until: turn.now + within_ms, runs: 0, crashes: 0, running: false };
-    this.#put(id, { from, fence, capability, urgency, entity, input, ...fresh, ...traceFields(data) }, turn);
+    const initialState = { at: turn.now, until: turn.now + within_ms, runs: 0, crashes: 0, running: false };
+    this.#put(id, { from, fence, capability, urgency, entity, input, ...initialState, ...traceFields(data) }, turn);
     this.startNext(turn);
   }
 
   cancel(id: string, fence: number, from: string, turn: Turn): void {
-    const duty = this.#held.get(id);
+    const duty = this.#duties.get(id);
     if (duty === undefined || duty.from !== from || duty.fence > fence || duty.cancelled === true) return;
     if (!duty.running) return this.#remove(id, turn);
     this.#put(id, { ...duty, cancelled: true }, turn);
@@ -160,7 +160,7 @@ export class Duties {
    * the host crashed while the handler ran.
    */
   outcome(id: string, fence: number, outcome: Outcome, turn: Turn): void {
-    const duty = this.#held.get(id);
+    const duty = this.#duties.get(id);
     if (duty === undefined || duty.runs !== fence) return;
     if (duty.cancelled === true) this.#remove(id, turn);
     else if (isInterruption(outcome)) this.#handBack(id, duty, turn);
@@ -178,13 +178,13 @@ export class Duties {
     const mode = this.#options.mode();
     if (mode === null) return;
     if (this.#isRetiring || mode !== 'active') {
-      for (const [id, duty] of this.#held) if (!duty.running) this.#handBack(id, duty, turn);
+      for (const [id, duty] of this.#duties) if (!duty.running) this.#handBack(id, duty, turn);
       return;
     }
     let free = this.#options.atOnce;
-    for (const { running } of this.#held.values()) if (running) free -= 1;
+    for (const { running } of this.#duties.values()) if (running) free -= 1;
     if (free <= 0) return;
-    const waiting = [...this.#held].filter(([, { running }]) => !running);
+    const waiting = [...this.#duties].filter(([, { running }]) => !running);
     for (const [id, duty] of waiting.toSorted(
       ([, a], [, b]) => URGENCY_ORDER.indexOf(a.urgency) - URGENCY_ORDER.indexOf(b.urgency),
     )) {
@@ -211,7 +211,7 @@ export class Duties {
    */
   shedLoad(hasCapacity: (capability: string) => boolean, turn: Turn): void {
     if (this.loadPermille <= 1000) return;
-    const waiting = [...this.#held].filter(([, { running, capability }]) => !running && hasCapacity(capability));
+    const waiting = [...this.#duties].filter(([, { running, capability }]) => !running && hasCapacity(capability));
     for (const [id, duty] of waiting.slice(-this.#options.atOnce)) this.#handBack(id, duty, turn);
   }
 
@@ -223,14 +223,14 @@ export class Duties {
 
   /** Cancels and hands back all remaining requests. Called when the time for retiring has run out. */
   handBackAll(turn: Turn): void {
-    for (const [id, duty] of this.#held) {
+    for (const [id, duty] of this.#duties) {
       turn.out.cancel(activityKey(id));
       this.#handBack(id, duty, turn);
     }
   }
 
   get size(): number {
-    return this.#held.size;
+    return this.#duties.size;
   }
 
   /**
@@ -253,10 +253,10 @@ export class Duties {
     return denial;
   }
 
-  #refusal(capability: string): string | null {
+  #refusalReason(capability: string): string | null {
     if (this.#isRetiring) return 'it is retiring and accepts no new work';
     if (!this.#options.capabilities().includes(capability)) return `it has no handler for ${capability || 'work without a type'}`;
-    return this.#held.size >= fleet.HELD_MAX ? `it already has ${fleet.HELD_MAX} requests` : null;
+    return this.#duties.size >= fleet.HELD_MAX ? `it already has ${fleet.HELD_MAX} requests` : null;
   }
 
   #handBack(id: string, { from, fence, capability }: Duty, turn: Turn): void {
@@ -275,7 +275,7 @@ export class Duties {
     if (result.status === 'failed') this.#failed += 1;
     if (result.status === 'done') {
       this.#completed += 1;
-      this.#latencyMs += turn.now - (duty.at ?? turn.now);
+      this.#totalLatencyMs += turn.now - (duty.at ?? turn.now);
     }
     this.#answer(id, duty, result, turn);
     this.#remove(id, turn);
@@ -283,7 +283,7 @@ export class Duties {
 
   #remove(id: string, { out }: Turn): void {
     out.put(TABLE, id, null);
-    this.#held.delete(id);
+    this.#duties.delete(id);
   }
 
   #answer(id: string, { from, fence }: Pick<Duty, 'from' | 'fence'>, result: OutcomeFields, { out }: Turn): void {
@@ -292,7 +292,7 @@ export class Duties {
   }
 
   #put(id: string, duty: Duty, { out }: Turn): void {
-    this.#held.set(id, duty);
+    this.#duties.set(id, duty);
     out.put(TABLE, id, duty as unknown as Json);
   }
 }

@@ -23,13 +23,13 @@ const FIELDS_MAX = 64;
 export const ENTITY_CHARS_MAX = 131_072; // half of the record size limit; version vectors take up most of it
 
 export class Entities {
-  readonly #me: string;
+  readonly #ownAddress: string;
   readonly #records = new Map<string, fleet.EntityRecord>();
   /** By shard: an order-independent checksum of its current values in this replica. */
   readonly #digests = new Map<string, number>();
 
   constructor(me: string) {
-    this.#me = me;
+    this.#ownAddress = me;
   }
 
   load(records: readonly StoredRecord[]): void {
@@ -49,30 +49,30 @@ export class Entities {
    * to null. Returns an error message if a size limit would be exceeded.
    */
   share({ entity_id: id, entity_type, changes }: fleet.Shared, turn: Turn): readonly fleet.Delta[] | string {
-    const known = this.#records.get(id);
-    const { fields = {}, versions = {} } = known ?? {};
-    const { [this.#me]: last = 0, ...others } = versions;
-    const operation = changes === undefined ? 'delete' : known === undefined ? 'create' : 'update';
-    const all = changes ?? Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
+    const existing = this.#records.get(id);
+    const { fields = {}, versions = {} } = existing ?? {};
+    const { [this.#ownAddress]: ownVersion = 0, ...peerVersions } = versions;
+    const operation = changes === undefined ? 'delete' : existing === undefined ? 'create' : 'update';
+    const fieldChanges = changes ?? Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
     // A field's version vector can be ahead of the entity's, because a delta also reports versions that only its author has
     // received. Each such field gets a delta of its own. If it shared one, that delta's `seen` would claim those versions for the
     // other fields too, and would overwrite values that have not arrived here yet.
-    const separateFields = Object.keys(all).filter((name) =>
+    const separateFields = Object.keys(fieldChanges).filter((name) =>
       Object.entries(fieldVersions(fields, name)).some(([by, v]) => v > (versions[by] ?? 0)),
     );
-    const groupedChanges = Object.fromEntries(Object.entries(all).filter(([name]) => !separateFields.includes(name)));
+    const groupedChanges = Object.fromEntries(Object.entries(fieldChanges).filter(([name]) => !separateFields.includes(name)));
     const updates = [
-      ...(Object.keys(groupedChanges).length > 0 ? [{ changes: groupedChanges, seen: others }] : []),
+      ...(Object.keys(groupedChanges).length > 0 ? [{ changes: groupedChanges, seen: peerVersions }] : []),
       ...separateFields.map((name) => {
-        const { [this.#me]: _, ...seen } = mergeVersions(others, fieldVersions(fields, name));
-        return { changes: { [name]: all[name] }, seen };
+        const { [this.#ownAddress]: _, ...seen } = mergeVersions(peerVersions, fieldVersions(fields, name));
+        return { changes: { [name]: fieldChanges[name] }, seen };
       }),
     ];
-    const sender = `${this.#me}/${fleet.FLEET_ACTOR}`;
+    const sender = `${this.#ownAddress}/${fleet.FLEET_ACTOR}`;
     const deltas = updates.map(
-      (update, n) => ({ sender, entity_type, entity_id: id, operation, version: last + 1 + n, ...update }) as const,
+      (update, n) => ({ sender, entity_type, entity_id: id, operation, version: ownVersion + 1 + n, ...update }) as const,
     );
-    if (deltas.length === 0 || this.apply(deltas, this.#me, turn)) return deltas;
+    if (deltas.length === 0 || this.apply(deltas, this.#ownAddress, turn)) return deltas;
     return `shared state limit exceeded: at most ${ENTITIES_MAX} entities, each with ${FIELDS_MAX} fields and ${ENTITY_CHARS_MAX} characters`;
   }
 
@@ -82,9 +82,12 @@ export class Entities {
    */
   apply(deltas: readonly fleet.Delta[], from: string, { out }: Turn): boolean {
     const { entity_type: type, entity_id: id } = deltas[0]!;
-    const known = this.#records.get(id);
-    const record = deltas.reduce((before, delta) => mergeDelta(before, delta, from), known ?? { type, fields: {}, versions: {} });
-    if (known === undefined && this.#records.size >= ENTITIES_MAX) return false;
+    const existing = this.#records.get(id);
+    const record = deltas.reduce(
+      (before, delta) => mergeDelta(before, delta, from),
+      existing ?? { type, fields: {}, versions: {} },
+    );
+    if (existing === undefined && this.#records.size >= ENTITIES_MAX) return false;
     if (Object.keys(record.fields).length > FIELDS_MAX) return false;
     if (canonicalJson(record).length > ENTITY_CHARS_MAX) return false;
     this.#setRecord(id, record);
@@ -110,17 +113,17 @@ export class Entities {
     const deltas: fleet.Delta[] = [];
     for (const [id, { type, fields }] of this.#records) {
       const byVersion = new Map<number, { seen: fleet.FieldWrite['seen']; changes: Record<string, Json> }>();
-      for (const [name, { said: heads }] of Object.entries(fields)) {
-        const mine = heads.find(({ by }) => by === this.#me);
-        if (mine === undefined) continue;
-        const { seen, version, value } = mine;
+      for (const [name, { said: values }] of Object.entries(fields)) {
+        const ownValue = values.find(({ by }) => by === this.#ownAddress);
+        if (ownValue === undefined) continue;
+        const { seen, version, value } = ownValue;
         const group = byVersion.get(version) ?? { seen, changes: {} };
         byVersion.set(version, group);
         setField(group.changes, name, value);
       }
       for (const [version, { seen, changes }] of [...byVersion].toSorted(([a], [b]) => a - b)) {
         const group = { entity_type: type, entity_id: id, operation: 'update', changes, version, seen } as const;
-        deltas.push({ sender: `${this.#me}/${fleet.FLEET_ACTOR}`, ...group });
+        deltas.push({ sender: `${this.#ownAddress}/${fleet.FLEET_ACTOR}`, ...group });
       }
     }
     return deltas;

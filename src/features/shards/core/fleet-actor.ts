@@ -105,7 +105,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   readonly #needs: Needs;
   readonly #duties: Duties;
   readonly #entities: Entities;
-  readonly #metaLoop: Autoscaler;
+  readonly #autoscaler: Autoscaler;
   /** For each peer whose deltas are missing here, when that was noticed or last reported to the peer. See `#checkStateDigest`. */
   readonly #staleSince = new Map<string, Millis>();
   /**
@@ -114,15 +114,15 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
    */
   readonly #sentDeltas = new Map<string, readonly string[]>();
   /** Remembers the highest fencing token of an autoscaling leader, so that orders from a former leader are rejected. */
-  readonly #leaders = new Fence();
+  readonly #leaderFence = new Fence();
   /** The names of the helper shards that this one is starting. */
-  readonly #starting = new Set<string>();
+  readonly #startingHelpers = new Set<string>();
   readonly #pace: HeartbeatPace;
   #mode: fleet.Mode | null = null;
   /** True while the `beat` timer is set for the next idle heartbeat, which is later than `beatMs`. */
   #isIdleRate = false;
   /** When the actor was loaded. Heartbeats carry it, so that peers notice a restart. */
-  #since: Millis = 0;
+  #loadedAt: Millis = 0;
   /** The deadline for running handlers to finish, or null unless the shard is retiring. */
   #retiresAt: Millis | null = null;
   #ended = false;
@@ -133,7 +133,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     this.#timing = { ...FLEET_TIMING, ...options.timing };
     this.#roster = new Roster(me, this.#timing.leaseMs);
     this.#entities = new Entities(me);
-    this.#metaLoop = new Autoscaler(me, this.#roster, { ...GROWTH, ...options.growth });
+    this.#autoscaler = new Autoscaler(me, this.#roster, { ...GROWTH, ...options.growth });
     this.#pace = new HeartbeatPace(this.#timing.beatMs);
     const mode = (): fleet.Mode | null => this.#mode;
     const shardName = (address: string): string => this.#roster.shardName(address);
@@ -153,7 +153,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     const all = [...records];
-    this.#since = now;
+    this.#loadedAt = now;
     this.#duties.load(all.filter(({ table }) => table === fleet.DUTY_TABLE));
     this.#entities.load(all.filter(({ table }) => table === fleet.ENTITY_TABLE));
     this.#needs.load(
@@ -167,7 +167,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
 
   handle(input: ActorInput, ctx: Context, out: Effects): void {
     const turn: Turn = { now: ctx.now, ctx, out };
-    if (input.kind === 'message') this.#message(input.envelope, turn);
+    if (input.kind === 'message') this.#onMessage(input.envelope, turn);
     else this.#timerOrOutcome(input, turn);
     // Any input other than an idle peer's heartbeat may create work for the next beat, so return to the normal interval.
     const isHeartbeat = input.kind === 'message' && input.envelope.type === fleet.ShardState.type;
@@ -185,7 +185,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
 
   #timerOrOutcome(input: Exclude<ActorInput, { kind: 'message' }>, turn: Turn): void {
     const [part = '', id = ''] = input.key.split('/');
-    if (input.kind === 'activity' && part === 'start') this.#starting.delete(id);
+    if (input.kind === 'activity' && part === 'start') this.#startingHelpers.delete(id);
     else if (input.kind === 'activity') this.#duties.outcome(id, input.fence, input.outcome, turn);
     else if (part === 'need') this.#needs.timer(id, turn);
     else this.#beat(turn);
@@ -201,7 +201,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
    * decision, or a shard that beats at the full rate. A heartbeat's `quiet_ms` is the extra delay until its sender's next one.
    */
   get #needsFullRate(): boolean {
-    if (this.#staleSince.size > 0 || this.#roster.expected.length > 0 || this.#metaLoop.isPending) return true;
+    if (this.#staleSince.size > 0 || this.#roster.expected.length > 0 || this.#autoscaler.isPending) return true;
     return this.#roster.some(({ quiet_ms = 0 }) => quiet_ms === 0);
   }
 
@@ -228,18 +228,18 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /** Dispatches a message by type. A `source` that starts with `host:` is a shard's host, and any other is an operator. */
-  #message({ id, type, data, source }: Envelope, turn: Turn): void {
+  #onMessage({ id, type, data, source }: Envelope, turn: Turn): void {
     const from = source.endsWith(`/${fleet.FLEET_ACTOR}`) ? source.slice(0, -fleet.FLEET_ACTOR.length - 1) : source;
-    const own = from === this.#options.me;
-    if (!own && LOCAL_ONLY_TYPES.has(type) && source.startsWith('host:'))
+    const isFromSelf = from === this.#options.me;
+    if (!isFromSelf && LOCAL_ONLY_TYPES.has(type) && source.startsWith('host:'))
       return turn.out.measure('skein_fleet_foreign_orders_total', 1);
     this.#roster.confirm(from);
     switch (type) {
       case fleet.ShardState.type:
-        return own ? undefined : this.#onHeartbeat(from, data as fleet.ShardView, turn);
+        return isFromSelf ? undefined : this.#onHeartbeat(from, data as fleet.ShardView, turn);
       case fleet.NeedIntent.type:
-        this.#metaLoop.observeNeed(data as fleet.Needed, turn.now);
-        return own ? undefined : this.#offer(from, data as fleet.Needed, turn);
+        this.#autoscaler.observeNeed(data as fleet.Needed, turn.now);
+        return isFromSelf ? undefined : this.#offer(from, data as fleet.Needed, turn);
       case fleet.OfferEvent.type: {
         const { need_id, load_factor } = data as fleet.Offered;
         if (this.#roster.get(from) === undefined) this.#sendHeartbeatTo(from, { ping: true }, turn);
@@ -251,9 +251,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         this.#needs.outcome(data as fleet.WorkOutcome, from, turn);
         return this.#endWhenDone(turn);
       case fleet.HandoffIntent.type: {
-        const handed = data as fleet.Handed;
+        const handoff = data as fleet.Handed;
         // Either a worker hands back one of this shard's requests, or a retiring shard hands over a request of its own.
-        if (!this.#needs.returned(handed.task_id, handed.fence, from, turn)) this.#needs.adopt(handed, from, turn);
+        if (!this.#needs.returned(handoff.task_id, handoff.fence, from, turn)) this.#needs.adopt(handoff, from, turn);
         return;
       }
       case fleet.StateDelta.type:
@@ -264,7 +264,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
       case fleet.SteerIntent.type:
         return this.#onLeaderOrder(data as fleet.Steered, turn);
       case fleet.LeadIntent.type:
-        return this.#metaLoop.lead(data as fleet.Led);
+        return this.#autoscaler.lead(data as fleet.Led);
       case fleet.ModeIntent.type:
         return this.#setMode((data as fleet.ModeSet).mode, turn);
       case fleet.CancelIntent.type: {
@@ -272,7 +272,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         // With a fencing token, a requester cancels work on this shard. Without one, the program or an operator cancels one of
         // this shard's own requests.
         if (fence !== undefined) return this.#duties.cancel(request_id, fence, from, turn);
-        return own || !source.startsWith('host:') ? this.#needs.cancel(request_id, turn) : undefined;
+        return isFromSelf || !source.startsWith('host:') ? this.#needs.cancel(request_id, turn) : undefined;
       }
       case fleet.AskIntent.type: {
         const answer =
@@ -341,10 +341,10 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   #onLeaderOrder({ token, start, reason }: fleet.Steered, turn: Turn): void {
-    if (!this.#leaders.admit(token)) return turn.out.measure('skein_fleet_stale_orders_total', 1);
+    if (!this.#leaderFence.admit(token)) return turn.out.measure('skein_fleet_stale_orders_total', 1);
     if (start === undefined) return this.#retire(reason, turn);
-    if (this.#retiresAt !== null || this.#options.role !== undefined || this.#starting.has(start.name)) return;
-    this.#starting.add(start.name);
+    if (this.#retiresAt !== null || this.#options.role !== undefined || this.#startingHelpers.has(start.name)) return;
+    this.#startingHelpers.add(start.name);
     const deadline = turn.now + START_MS;
     const payload = { ...start, reason };
     turn.out.perform(`start/${start.name}`, {
@@ -370,7 +370,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     return { name, kind, scope, capabilities: [...capabilities], ...optional };
   }
 
-  #heartbeat(more: HeartbeatFlags = {}): Pick<Draft<fleet.ShardView>, 'contract' | 'data' | 'subject' | 'ttl' | 'priority'> {
+  #heartbeat(flags: HeartbeatFlags = {}): Pick<Draft<fleet.ShardView>, 'contract' | 'data' | 'subject' | 'ttl' | 'priority'> {
     const { me, name } = this.#options;
     const paused = this.#pause;
     const data: fleet.ShardView = {
@@ -381,10 +381,10 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
       holds: this.#duties.holds,
       busy: this.#duties.busy,
       words: this.#entities.digest(me),
-      since: this.#since,
+      since: this.#loadedAt,
       quiet_ms: this.#pace.quietMs,
       ...(paused === null ? {} : { paused }),
-      ...more,
+      ...flags,
     };
     return { contract: fleet.ShardState, data, subject: name, ttl: this.#timing.leaseMs, priority: 0 };
   }
@@ -398,9 +398,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     const isBusy = this.#duties.size > 0 || this.#retiresAt !== null;
     // Keep the full heartbeat rate in two cases. A helper needs it because the leader measures its idle time. A peer without
     // `quiet_ms` needs it because that peer runs Skein's first release, which treats any silence as a failure.
-    const isWatched = origin !== undefined || this.#roster.some(({ quiet_ms }) => quiet_ms === undefined);
+    const needsSteadyRate = origin !== undefined || this.#roster.some(({ quiet_ms }) => quiet_ms === undefined);
     const state = `${this.#mode} ${isBusy} ${this.#entities.digest(me)} ${this.#capabilities().join()}`;
-    return this.#pace.take(state, isBusy || isWatched ? 0 : this.#roster.size, now);
+    return this.#pace.take(state, isBusy || needsSteadyRate ? 0 : this.#roster.size, now);
   }
 
   /**
@@ -423,12 +423,12 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     if (this.#ended) return out.timer('beat', null);
     this.#roster.recordHeartbeat(me, beat.data, now);
     this.#needs.renew(me, beat.data.holds, turn);
-    const gone = this.#roster.expire(now);
-    if (gone.length > 0) {
+    const lostPeers = this.#roster.expire(now);
+    if (lostPeers.length > 0) {
       this.#needs.wake(turn);
-      this.#needs.lost(new Set(gone.map(({ address }) => address)), turn);
+      this.#needs.lost(new Set(lostPeers.map(({ address }) => address)), turn);
     }
-    for (const { address } of gone) {
+    for (const { address } of lostPeers) {
       // Only a message can revoke another, so each revocation is attached to a heartbeat that this shard sends to itself.
       for (const revokes of this.#sentDeltas.get(address) ?? []) out.send({ ...beat, audience: me, revokes });
       this.#sentDeltas.delete(address);
@@ -440,7 +440,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     for (const address of seeksSuccessor ? this.#roster.all().map((peer) => peer.address) : this.#staleSince.keys())
       this.#roster.expect(address, now);
     for (const address of this.#roster.expected) this.#sendHeartbeatTo(address, { ping: true }, turn);
-    this.#metaLoop.beat(turn);
+    this.#autoscaler.beat(turn);
     this.#isIdleRate = !this.#needsFullRate;
     out.timer('beat', this.#isIdleRate ? this.#pace.nextAt : now + this.#timing.beatMs);
   }

@@ -12,7 +12,7 @@ const REPEATS = 3; // a change is announced this many times, because a heartbeat
 export class HeartbeatPace {
   readonly #beatMs: Millis;
   #state = '';
-  #repeats = 0;
+  #repeatsLeft = 0;
   #sentAt: Millis = 0;
   #quietMs: Millis = 0;
 
@@ -26,20 +26,20 @@ export class HeartbeatPace {
   }
 
   get nextAt(): Millis {
-    return this.#sentAt + this.#beatMs + (this.#repeats > 0 ? 0 : this.#quietMs);
+    return this.#sentAt + this.#beatMs + (this.#repeatsLeft > 0 ? 0 : this.#quietMs);
   }
 
   /**
    * Returns whether to broadcast now, and records the broadcast if so. `state` is a summary of the heartbeat's content, and a
-   * change in it is announced at once. `idleAmong` is the number of shards in the fleet if this shard is idle, otherwise 0.
+   * change in it is announced at once. `idleFleetSize` is the number of shards in the fleet if this shard is idle, otherwise 0.
    */
-  take(state: string, idleAmong: number, now: Millis): boolean {
-    const stretched = Math.floor((this.#beatMs * idleAmong * idleAmong) / (FULL_RATE_SHARDS * FULL_RATE_SHARDS));
+  take(state: string, idleFleetSize: number, now: Millis): boolean {
+    const stretched = Math.floor((this.#beatMs * idleFleetSize * idleFleetSize) / (FULL_RATE_SHARDS * FULL_RATE_SHARDS));
     const quietMs = Math.max(0, Math.min(INTERVAL_MS_MAX, stretched) - this.#beatMs);
-    if (state !== this.#state) this.#repeats = REPEATS;
-    if (this.#repeats === 0 && quietMs > 0 && now < this.nextAt) return false;
+    if (state !== this.#state) this.#repeatsLeft = REPEATS;
+    if (this.#repeatsLeft === 0 && quietMs > 0 && now < this.nextAt) return false;
     this.#state = state;
-    this.#repeats = Math.max(0, this.#repeats - 1);
+    this.#repeatsLeft = Math.max(0, this.#repeatsLeft - 1);
     this.#sentAt = now;
     this.#quietMs = quietMs;
     return true;

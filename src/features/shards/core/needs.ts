@@ -83,7 +83,7 @@ export class Needs {
   /** The ended requests that were cancelled. A shard that still reports holding one gets the cancellation again. */
   readonly #cancelled = new Set<string>();
   /** The ids of the ended requests, oldest first. */
-  #ended: string[] = [];
+  #endedIds: string[] = [];
 
   constructor(options: NeedsOptions) {
     this.#options = options;
@@ -97,12 +97,12 @@ export class Needs {
       if (record.end !== null) ended.push({ key, at: record.at });
       else {
         const { fence, holder } = record;
-        const lease = { holder, token: fence, expiresAt: holder === null ? 0 : now + this.#firstLease };
+        const lease = { holder, token: fence, expiresAt: holder === null ? 0 : now + this.#firstLeaseMs };
         this.#open.set(key, { record, lease, offers: null, spent: new Set(), denied: new Set() });
         out.timer(timerKey(key), holder === null ? now : lease.expiresAt);
       }
     }
-    this.#ended = ended.toSorted((a, b) => a.at - b.at || (a.key < b.key ? -1 : 1)).map(({ key }) => key);
+    this.#endedIds = ended.toSorted((a, b) => a.at - b.at || (a.key < b.key ? -1 : 1)).map(({ key }) => key);
   }
 
   get size(): number {
@@ -133,7 +133,7 @@ export class Needs {
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
     if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
     // This shard may have had the same request before, and handed it over when it retired.
-    this.#ended = this.#ended.filter((each) => each !== id);
+    this.#endedIds = this.#endedIds.filter((each) => each !== id);
     const tried = [{ shard: this.#options.roster.shardName(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
     const request = { ...task, via: [...new Set([...(task.via ?? []), from])] };
@@ -243,10 +243,10 @@ export class Needs {
   handOver(to: string, sender: string, turn: Turn): void {
     // A shard whose heartbeat lacks `quiet_ms` runs Skein's first release, and would drop a request with fields that it does not
     // know.
-    const isOld = this.#options.roster.get(to)?.view.quiet_ms === undefined;
+    const isFirstRelease = this.#options.roster.get(to)?.view.quiet_ms === undefined;
     for (const [id, { record }] of this.#open) {
-      const { correlation: _correlation, caller: _caller, via: _via, ...plain } = record.asked;
-      const task = { ...(isOld ? plain : record.asked), within_ms: Math.max(1, record.until - turn.now) };
+      const { correlation: _correlation, caller: _caller, via: _via, ...legacyRequest } = record.asked;
+      const task = { ...(isFirstRelease ? legacyRequest : record.asked), within_ms: Math.max(1, record.until - turn.now) };
       const data = { sender, recipient: to, task_id: id, task, fence: record.fence };
       turn.out.send({ contract: fleet.HandoffIntent, data, audience: to, subject: id });
       const end = {
@@ -255,13 +255,13 @@ export class Needs {
       } as const;
       turn.out.put(fleet.NEED_TABLE, id, { ...record, holder: null, end });
       turn.out.timer(timerKey(id), null);
-      this.#ended.push(id);
+      this.#endedIds.push(id);
     }
     this.#open.clear();
     this.#parked.clear();
   }
 
-  get #firstLease(): Millis {
+  get #firstLeaseMs(): Millis {
     return FIRST_LEASES * this.#options.timing.leaseMs;
   }
 
@@ -292,7 +292,7 @@ export class Needs {
     const { group, timing, me, ownOffer, roster } = this.#options;
     const { now, out } = turn;
     const { asked: request } = open.record;
-    if (this.#isStopped || this.#awaitsPaused(open)) return this.#park(id, open, turn);
+    if (this.#isStopped || this.#areAllCandidatesPaused(open)) return this.#park(id, open, turn);
     this.#parked.delete(id);
     for (const { address, view } of roster.all()) if (canDo(view, request.need_type)) roster.expect(address, now);
     open.offers = new Map();
@@ -325,7 +325,7 @@ export class Needs {
     return all.flatMap(({ address, view }) => (hasHandler(view, record.asked.need_type) && !denied.has(address) ? [view] : []));
   }
 
-  #awaitsPaused(open: OpenNeed): boolean {
+  #areAllCandidatesPaused(open: OpenNeed): boolean {
     const candidates = this.#candidates(open);
     return candidates.length > 0 && candidates.every(({ paused }) => paused !== undefined);
   }
@@ -340,11 +340,14 @@ export class Needs {
     if (turn.now < until) return turn.out.timer(timerKey(id), until);
     const halted = this.#candidates(open).flatMap(({ name, paused }) => (paused === 'halted' ? [name] : []));
     const haltedNames = this.#isStopped ? roster.shardName(me) : halted.join(', ');
-    const late = `the deadline of ${request.need_type} passed while`;
+    const deadlineText = `the deadline of ${request.need_type} passed while`;
     const end =
       haltedNames === ''
-        ? ({ code: 'timeout', detail: `${late} only standbys had a handler for it` } as const)
-        : ({ code: 'halted', detail: `${late} a halt covered ${haltedNames}: repeat the request after skein resume` } as const);
+        ? ({ code: 'timeout', detail: `${deadlineText} only standbys had a handler for it` } as const)
+        : ({
+            code: 'halted',
+            detail: `${deadlineText} a halt covered ${haltedNames}: repeat the request after skein resume`,
+          } as const);
     this.#end(id, open, { status: 'failed', ...end }, turn);
   }
 
@@ -354,9 +357,9 @@ export class Needs {
    */
   #choose(id: string, open: OpenNeed, turn: Turn): void {
     if (this.#isStopped) return this.#park(id, open, turn);
-    const best = turn.now < open.record.until ? this.#best(id, open, turn.now) : null;
+    const best = turn.now < open.record.until ? this.#bestOffer(id, open, turn.now) : null;
     if (best !== null) return this.#assign(id, open, best, turn);
-    if (this.#awaitsPaused(open)) return this.#park(id, open, turn);
+    if (this.#areAllCandidatesPaused(open)) return this.#park(id, open, turn);
     this.#parked.delete(id);
     const { record } = open;
     const rounds = record.rounds + 1;
@@ -382,7 +385,7 @@ export class Needs {
    * Returns the address of the shard with the best offer. Shards are ranked by how well their labels match the request's `scope`,
    * then by low load and high reputation (both in thousandths), then by a deterministic tie-break that differs per request.
    */
-  #best(id: string, { offers, spent, denied, record }: OpenNeed, now: Millis): string | null {
+  #bestOffer(id: string, { offers, spent, denied, record }: OpenNeed, now: Millis): string | null {
     const { roster } = this.#options;
     const { need_type, scope = {} } = record.asked;
     const offering = [...offers!.keys()].filter(
@@ -400,7 +403,7 @@ export class Needs {
   #assign(id: string, open: OpenNeed, to: string, turn: Turn): void {
     const { me } = this.#options;
     const { record } = open;
-    const acquired = acquireLease({ ...open.lease, holder: null }, to, turn.now, this.#firstLease);
+    const acquired = acquireLease({ ...open.lease, holder: null }, to, turn.now, this.#firstLeaseMs);
     if (!acquired.ok) return;
     open.lease = acquired.record;
     open.spent.add(to);
@@ -454,11 +457,11 @@ export class Needs {
     turn.out.timer(timerKey(id), null);
     turn.out.measure('skein_fleet_ended_works_total', 1);
     const { asked: request, fence } = open.record;
-    const how = end.status === 'done' ? { by: end.by } : { code: end.code ?? 'failed' };
-    const body = { need: id, type: request.need_type, status: end.status, fence, ...how, ...traceFields(request) };
+    const outcomeFields = end.status === 'done' ? { by: end.by } : { code: end.code ?? 'failed' };
+    const body = { need: id, type: request.need_type, status: end.status, fence, ...outcomeFields, ...traceFields(request) };
     turn.out.audit({ kind: 'decision', body });
-    this.#ended.push(id);
-    for (const oldest of this.#ended.splice(0, this.#ended.length - ENDED_MAX)) {
+    this.#endedIds.push(id);
+    for (const oldest of this.#endedIds.splice(0, this.#endedIds.length - ENDED_MAX)) {
       this.#cancelled.delete(oldest);
       turn.out.put(fleet.NEED_TABLE, oldest, null);
     }

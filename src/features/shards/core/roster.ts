@@ -143,16 +143,16 @@ export function rankBids<B extends { readonly address: string; readonly scope: f
   bids: readonly B[],
   scope: fleet.Scope,
 ): B[] {
-  const drawn = bids
+  const shuffled = bids
     .map((bid) => ({ bid, lot: sha256Hex(`${request} ${bid.address}`) }))
     .toSorted((a, b) => (a.lot < b.lot ? -1 : 1));
-  const matcher = new CapabilityMatcher(drawn.length);
-  for (const [n, { bid }] of drawn.entries()) matcher.describe(n, [], bid.scope);
+  const matcher = new CapabilityMatcher(shuffled.length);
+  for (const [n, { bid }] of shuffled.entries()) matcher.describe(n, [], bid.scope);
   const prefer = Object.entries(scope)
     .slice(0, 8)
     .map(([attribute, value]) => ({ attribute, value }));
-  const costs = drawn.map(({ bid }) => bid.cost);
-  return matcher.match({ needs: [], prefer, limit: drawn.length }, costs).map((n) => drawn[n]!.bid);
+  const costs = shuffled.map(({ bid }) => bid.cost);
+  return matcher.match({ needs: [], prefer, limit: shuffled.length }, costs).map((n) => shuffled[n]!.bid);
 }
 
 /** Whether the shard would make an offer for the capability now. */

@@ -36,12 +36,12 @@ export class ArchiveError extends Error {
 
 /** Builds the ustar header of a file. Returns null if the name does not fit. */
 function buildHeader(path: string, bytes: number): Buffer | null {
-  const whole = Buffer.from(path);
+  const nameBytes = Buffer.from(path);
   // A name of over 100 bytes is split at a slash, and its first part goes into the prefix field.
-  const splitAt = whole.length <= 100 ? -1 : whole.indexOf('/', whole.length - 101);
-  if (whole.length > 100 && (splitAt < 1 || splitAt > 155)) return null;
+  const splitAt = nameBytes.length <= 100 ? -1 : nameBytes.indexOf('/', nameBytes.length - 101);
+  if (nameBytes.length > 100 && (splitAt < 1 || splitAt > 155)) return null;
   const header = Buffer.alloc(BLOCK);
-  whole.copy(header, 0, splitAt + 1);
+  nameBytes.copy(header, 0, splitAt + 1);
   // The fields by offset: mode, owner and group at 100, size at 124, modification time, checksum and type from 136, format marker
   // at 257, and name prefix at 345. The checksum at 148 is computed while its own field holds spaces.
   header.write('0000600\x000000000\x000000000\x00', 100, 'latin1');
@@ -52,7 +52,7 @@ function buildHeader(path: string, bytes: number): Buffer | null {
   }
   header.write('00000000000\x00        0', 136, 'latin1');
   header.write('ustar\x0000', 257, 'latin1');
-  if (splitAt > 0) whole.copy(header, 345, 0, splitAt);
+  if (splitAt > 0) nameBytes.copy(header, 345, 0, splitAt);
   const sum = header.reduce((total, byte) => total + byte, 0);
   header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
   return header;
@@ -89,8 +89,8 @@ export class ArchiveWriter {
    * the name is too long. A file that grows meanwhile is archived at its initial size.
    */
   async add(path: string, from: string | Uint8Array): Promise<Part | null> {
-    const before = this.#parts.at(-1);
-    if (before !== undefined && before.path >= path) throw new Error(`${path} comes after ${before.path}`);
+    const previousPart = this.#parts.at(-1);
+    if (previousPart !== undefined && previousPart.path >= path) throw new Error(`${path} comes after ${previousPart.path}`);
     if (this.#parts.length >= PARTS_MAX) throw new ArchiveError(`there are more than ${PARTS_MAX} files to back up`);
     const part = await this.#write(path, from);
     if (part !== null) this.#parts.push(part);
@@ -105,7 +105,7 @@ export class ArchiveWriter {
     const text = Buffer.from(JSON.stringify({ ...metadata, parts: this.#parts }));
     const sha256 = createHash('sha256').update(text).digest('hex');
     await this.#write(`manifest-${sha256}.json`, text);
-    await this.#put(Buffer.alloc(2 * BLOCK));
+    await this.#append(Buffer.alloc(2 * BLOCK));
     await this.#file.sync();
     await this.#file.close();
     await this.#moveIntoPlace();
@@ -136,21 +136,21 @@ export class ArchiveWriter {
       const bytes = typeof from === 'string' ? (await file!.stat()).size : from.length;
       const header = buildHeader(path, bytes);
       if (header === null) return null;
-      await this.#put(header);
+      await this.#append(header);
       const hash = createHash('sha256');
       const content = file === null ? [from as Uint8Array] : readChunks(file, path, 0, bytes);
       for await (const chunk of content) {
         hash.update(chunk);
-        await this.#put(chunk);
+        await this.#append(chunk);
       }
-      await this.#put(Buffer.alloc(paddingBytes(bytes)));
+      await this.#append(Buffer.alloc(paddingBytes(bytes)));
       return { path, bytes, sha256: hash.digest('hex') };
     } finally {
       await file?.close();
     }
   }
 
-  async #put(bytes: Uint8Array): Promise<void> {
+  async #append(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length;) at += (await this.#file.write(bytes, at)).bytesWritten;
     this.#bytes += bytes.length;
   }
@@ -164,7 +164,7 @@ export class Archive {
   readonly sha256: string;
   readonly #file: FileHandle;
   /** The parts by name, with the offset of their content. */
-  readonly #known: ReadonlyMap<string, Part & { readonly start: number }>;
+  readonly #partsByPath: ReadonlyMap<string, Part & { readonly start: number }>;
 
   private constructor(
     file: FileHandle,
@@ -172,7 +172,7 @@ export class Archive {
     starts: Map<string, number>,
   ) {
     this.#file = file;
-    this.#known = new Map(parts.map((part) => [part.path, { ...part, start: starts.get(part.path)! }]));
+    this.#partsByPath = new Map(parts.map((part) => [part.path, { ...part, start: starts.get(part.path)! }]));
     this.parts = parts;
     this.says = metadata;
     this.sha256 = sha256;
@@ -248,12 +248,12 @@ export class Archive {
     }
   }
 
-  async #readVerified(path: string, take: (chunk: Uint8Array) => Promise<void>): Promise<void> {
-    const { start, bytes, sha256 } = this.#known.get(path)!;
+  async #readVerified(path: string, onChunk: (chunk: Uint8Array) => Promise<void>): Promise<void> {
+    const { start, bytes, sha256 } = this.#partsByPath.get(path)!;
     const hash = createHash('sha256');
     for await (const chunk of readChunks(this.#file, path, start, bytes)) {
       hash.update(chunk);
-      await take(chunk);
+      await onChunk(chunk);
     }
     const padding = Buffer.alloc(paddingBytes(bytes));
     await this.#file.read(padding, 0, padding.length, start + bytes);
@@ -287,8 +287,8 @@ function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
   const prefix = text(345, 155);
   const path = `${prefix === '' ? '' : `${prefix}/`}${text(0, 100)}`;
   const bytes = header[124] === 0x80 ? Number(header.readBigUInt64BE(128)) : Number.parseInt(text(124, 12), 8);
-  const same = Number.isSafeInteger(bytes) && bytes >= 0 ? buildHeader(path, bytes) : null;
-  if (same === null || !same.equals(header)) throw new ArchiveError(`invalid archive header at byte ${at}`);
+  const expectedHeader = Number.isSafeInteger(bytes) && bytes >= 0 ? buildHeader(path, bytes) : null;
+  if (expectedHeader === null || !expectedHeader.equals(header)) throw new ArchiveError(`invalid archive header at byte ${at}`);
   return { path, bytes };
 }
 

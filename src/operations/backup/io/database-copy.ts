@@ -26,16 +26,17 @@ export function prepareRestoredDatabase(path: string, counterFloor: number): voi
   let database: DatabaseSync | null = null;
   try {
     database = new DatabaseSync(path);
-    const has = (table: string): boolean =>
+    const hasTable = (table: string): boolean =>
       database!.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?").get(table) !== undefined;
-    const others = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
-    if (others.some(({ sql }) => !APPEND_ONLY_TRIGGER.test(String(sql)))) throw new Error('it contains triggers or views');
+    const triggersAndViews = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
+    if (triggersAndViews.some(({ sql }) => !APPEND_ONLY_TRIGGER.test(String(sql))))
+      throw new Error('it contains triggers or views');
     transaction(database, () => {
       // The tables show which database this is. A host's store has `host`. The halt database has `present` and `permitted`, for
       // its running processes and its lease. The coordination store has `entry`, where `hub` locates the message bus.
-      if (has('host')) database!.prepare(RAISE_INCARNATION).run(counterFloor);
-      if (has('present')) database!.exec('DELETE FROM present; DELETE FROM permitted');
-      if (!has('entry')) return;
+      if (hasTable('host')) database!.prepare(RAISE_INCARNATION).run(counterFloor);
+      if (hasTable('present')) database!.exec('DELETE FROM present; DELETE FROM permitted');
+      if (!hasTable('entry')) return;
       database!.exec("DELETE FROM entry WHERE key = 'hub' OR key LIKE 'member/%'");
       database!.prepare(RAISE_LEASE_TOKENS).run(counterFloor);
       // The next revision follows the highest existing one, so one new row raises them all. That includes the numbers of agent

@@ -39,25 +39,25 @@ export async function buildPostmortem(
   verification: Verification,
   period: Period,
 ): Promise<Postmortem> {
-  const verdicts = new Map(verification.ledgers.map((ledger) => [ledger.name, ledger]));
+  const verificationByLedger = new Map(verification.ledgers.map((ledger) => [ledger.name, ledger]));
   const readers = sources.map((source): Reader => {
-    const verdict = verdicts.get(source.name);
-    const end = verdict?.sound === true ? verdict.entries : null;
+    const ledgerResult = verificationByLedger.get(source.name);
+    const end = ledgerResult?.sound === true ? ledgerResult.entries : null;
     return { source, end, head: null, previousAt: null, unreadable: 0, problem: null };
   });
   const events = new Events();
-  let covered: Counted | null = null;
-  for await (const { entry, reader } of merged(readers)) {
+  let periodEntries: Counted | null = null;
+  for await (const { entry, reader } of mergeByTime(readers)) {
     if (entry.at > period.until) continue;
-    const [cited, isInPeriod] = [{ ledger: entry.ledger, entry: entry.index, at: entry.at }, entry.at >= period.since];
+    const [citation, isInPeriod] = [{ ledger: entry.ledger, entry: entry.index, at: entry.at }, entry.at >= period.since];
     const body = entry.kind === 'activity.intent' ? {} : parseEntryBody(entry);
     const event = body && toLedgerEvent(entry, body, reader.previousAt);
-    if (isInPeriod) covered = plusOne(covered, cited);
+    if (isInPeriod) periodEntries = plusOne(periodEntries, citation);
     if (isInPeriod && body === null) reader.unreadable += 1;
-    if (event !== null) events.add(event, cited, isInPeriod);
+    if (event !== null) events.add(event, citation, isInPeriod);
   }
   const ledgers = readers.map(({ source: { name }, unreadable, problem }) => {
-    const { sound = false, entries = 0, witnessed = 0, finding = null } = verdicts.get(name) ?? {};
+    const { sound = false, entries = 0, witnessed = 0, finding = null } = verificationByLedger.get(name) ?? {};
     const why = finding ?? problem ?? (sound ? null : 'it could not be verified');
     return { name, verified: why === null, finding: why, entries, witnessed, unreadable };
   });
@@ -65,7 +65,7 @@ export async function buildPostmortem(
     verified: verification.findings.length === 0 && ledgers.every(({ verified }) => verified),
     ledgers,
     findings: verification.findings,
-    period: covered && { first: covered.first, last: covered.last },
+    period: periodEntries && { first: periodEntries.first, last: periodEntries.last },
     ...events.summary(period.since),
   };
 }
@@ -78,33 +78,36 @@ class Events {
   readonly #haltEpochs = new Set<number>();
   readonly #halts = new HaltTracker();
   /** The dead letters (this map) and approval requests (the next) that are still unresolved, by ledger and subject. */
-  readonly #letters = new Map<string, Citation>();
-  readonly #requests = new Map<string, Citation>();
+  readonly #openLetters = new Map<string, Citation>();
+  readonly #openApprovals = new Map<string, Citation>();
   #groupedRows = 0;
   #omitted = 0;
 
   /** Adds an event. Events from before the period are needed only to track halts. */
-  add(event: LedgerEvent, cited: Citation, isInPeriod: boolean): void {
+  add(event: LedgerEvent, citation: Citation, isInPeriod: boolean): void {
     const { kind, subject, halt } = event;
-    this.#halts.add(event, cited, isInPeriod);
+    this.#halts.add(event, citation, isInPeriod);
     if (halt !== undefined && this.#haltEpochs.has(halt.epoch)) return; // another host has recorded the same order
     if (halt !== undefined) this.#haltEpochs.add(halt.epoch);
     if (!isInPeriod) return;
-    this.#impact[kind] = plusOne(this.#impact[kind], cited);
+    this.#impact[kind] = plusOne(this.#impact[kind], citation);
     if (subject !== undefined) {
-      const [open, key] = [kind.startsWith('dead-letter') ? this.#letters : this.#requests, `${cited.ledger} ${subject}`];
+      const [open, key] = [
+        kind.startsWith('dead-letter') ? this.#openLetters : this.#openApprovals,
+        `${citation.ledger} ${subject}`,
+      ];
       open.delete(key);
-      if (kind === 'dead-letter' || kind === 'approval-request') open.set(key, cited);
+      if (kind === 'dead-letter' || kind === 'approval-request') open.set(key, citation);
     }
-    if (kind !== 'completed') this.#list(event, cited);
+    if (kind !== 'completed') this.#addToTimeline(event, citation);
   }
 
   summary(since: number): Pick<Postmortem, 'impact' | 'open' | 'halts' | 'timeline' | 'omitted'> {
-    const counted = (open: ReadonlyMap<string, Citation>): Counted | null =>
+    const countOpen = (open: ReadonlyMap<string, Citation>): Counted | null =>
       [...open.values()].reduce<Counted | null>(plusOne, null);
     return {
       impact: this.#impact,
-      open: { deadLetters: counted(this.#letters), approvals: counted(this.#requests) },
+      open: { deadLetters: countOpen(this.#openLetters), approvals: countOpen(this.#openApprovals) },
       halts: this.#halts.accounts(since),
       timeline: this.#timeline,
       omitted: this.#omitted,
@@ -112,27 +115,28 @@ class Events {
   }
 
   /** Adds an event to the timeline: to a recent row of the same kind and group, or else as a new row. */
-  #list({ kind, text, group }: LedgerEvent, cited: Citation): void {
-    const [key, single] = [`${kind} ${group}`, { kind, text, ...plusOne(null, cited) }];
+  #addToTimeline({ kind, text, group }: LedgerEvent, citation: Citation): void {
+    const [key, newRow] = [`${kind} ${group}`, { kind, text, ...plusOne(null, citation) }];
     if (group === undefined) {
       this.#openRows.clear(); // so that no row spans a halt, a restart or a flag change
-      this.#timeline.push(single);
+      this.#timeline.push(newRow);
       return;
     }
     const at = this.#openRows.get(key) ?? -1;
     const row = this.#timeline[at];
-    if (row !== undefined && cited.at - row.last.at <= GROUP_GAP_MS) this.#timeline[at] = { ...row, ...plusOne(row, cited) };
+    if (row !== undefined && citation.at - row.last.at <= GROUP_GAP_MS)
+      this.#timeline[at] = { ...row, ...plusOne(row, citation) };
     else if (this.#groupedRows === GROUPED_ROWS_MAX) this.#omitted += 1;
     else {
       this.#groupedRows += 1;
-      this.#openRows.set(key, this.#timeline.push(single) - 1);
+      this.#openRows.set(key, this.#timeline.push(newRow) - 1);
     }
   }
 }
 
 /** Yields the entries of all ledgers, oldest first. */
-async function* merged(readers: readonly Reader[]): AsyncGenerator<{ readonly entry: ReadEntry; readonly reader: Reader }> {
-  const streams = new Map(readers.map((reader) => [reader, read(reader)]));
+async function* mergeByTime(readers: readonly Reader[]): AsyncGenerator<{ readonly entry: ReadEntry; readonly reader: Reader }> {
+  const streams = new Map(readers.map((reader) => [reader, readEntries(reader)]));
   const advance = async (reader: Reader): Promise<void> => {
     reader.previousAt = reader.head?.at ?? null;
     const next = await streams.get(reader)!.next();
@@ -148,7 +152,7 @@ async function* merged(readers: readonly Reader[]): AsyncGenerator<{ readonly en
   }
 }
 
-async function* read(reader: Reader): AsyncGenerator<ReadEntry> {
+async function* readEntries(reader: Reader): AsyncGenerator<ReadEntry> {
   const { source } = reader;
   try {
     const end = reader.end ?? source.length();

@@ -32,7 +32,7 @@ export function toLedgerEvent(entry: ReadEntry, body: Body, previousAt: number |
     case 'host.started': {
       if (body['incarnation'] === 1) return { kind: 'start', text: 'The host started.' };
       const gap = previousAt === null ? '' : `, ${formatDuration(Math.max(0, entry.at - previousAt))} after its previous entry`;
-      return { kind: 'restart', text: `The host started again (incarnation ${show(body['incarnation'])})${gap}.` };
+      return { kind: 'restart', text: `The host started again (incarnation ${displayValue(body['incarnation'])})${gap}.` };
     }
     case 'halt':
       return isHaltRecord(body) ? haltEvent(body) : null;
@@ -44,13 +44,13 @@ export function toLedgerEvent(entry: ReadEntry, body: Body, previousAt: number |
       return typeof body['landed'] === 'string' ? COMPLETED : null;
     case 'checkpoint':
       if (typeof body['phase'] !== 'string') return null;
-      return { kind: 'stop', text: `The run's session ended as ${body['phase']} (${show(body['reason'])}).` };
+      return { kind: 'stop', text: `The run's session ended as ${body['phase']} (${displayValue(body['reason'])}).` };
     case 'decision':
       return flowEvent(body) ?? denialEvent(entry) ?? failureEvent(body) ?? taskEvent(body) ?? controlEvent(body);
     case 'split-view':
-      return { kind: 'alert', text: `The witness saw two histories of a ledger: ${show(formatEntry(entry.kind, body))}` };
+      return { kind: 'alert', text: `The witness saw two histories of a ledger: ${displayValue(formatEntry(entry.kind, body))}` };
     case 'clock.stepped':
-      return { kind: 'alert', text: `The host's clock stepped by ${show(body['by'])} ms.`, group: 'clock' };
+      return { kind: 'alert', text: `The host's clock stepped by ${displayValue(body['by'])} ms.`, group: 'clock' };
     default:
       return null;
   }
@@ -75,20 +75,24 @@ function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
   const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
   if (state !== 'RUNNING') {
-    const what = scope === 'global' ? 'everything' : show(scope);
-    return { kind: 'halt', halt, text: `${show(by)} ordered ${id}, ${state} for ${what}${reasonSuffix(reason)}` };
+    const what = scope === 'global' ? 'everything' : displayValue(scope);
+    return { kind: 'halt', halt, text: `${displayValue(by)} ordered ${id}, ${state} for ${what}${reasonSuffix(reason)}` };
   }
   if (ends === undefined) return null;
-  return { kind: 'resume', halt, text: `${show(by)} lifted ${id}${reasonSuffix(show(reason).replace(/^halt\/\d+: /, ''))}` };
+  return {
+    kind: 'resume',
+    halt,
+    text: `${displayValue(by)} lifted ${id}${reasonSuffix(displayValue(reason).replace(/^halt\/\d+: /, ''))}`,
+  };
 }
 
 function refusalEvent({ letter, type, reason, detail, error }: Body): LedgerEvent {
   if (typeof letter !== 'string')
     return { kind: 'failure', text: `The host refused an input${reasonSuffix(detail ?? error)}`, group: 'input' };
-  const group = `${show(type)} ${show(reason)}`;
+  const group = `${displayValue(type)} ${displayValue(reason)}`;
   if (typeof detail === 'string' && detail.startsWith('evicted '))
-    return { kind: 'dead-letter-dropped', text: `A dead letter of ${show(type)} was ${detail}.`, group, subject: letter };
-  const text = `${show(type ?? 'A message')} became a dead letter (${show(reason)})${reasonSuffix(detail)}`;
+    return { kind: 'dead-letter-dropped', text: `A dead letter of ${displayValue(type)} was ${detail}.`, group, subject: letter };
+  const text = `${displayValue(type ?? 'A message')} became a dead letter (${displayValue(reason)})${reasonSuffix(detail)}`;
   return { kind: 'dead-letter', text, group, subject: letter };
 }
 
@@ -97,7 +101,7 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
   if (decision?.verdict !== 'denied') return null;
   const { action, agent, reason, rules } = decision;
   const by = rules.length === 0 ? '' : ` by the rule ${rules.join(', ')}`;
-  const text = `The policy denied ${show(action)}${agent === null ? '' : ` for ${show(agent)}`} (${show(reason + by)}).`;
+  const text = `The policy denied ${displayValue(action)}${agent === null ? '' : ` for ${displayValue(agent)}`} (${displayValue(reason + by)}).`;
   return { kind: 'denial', text, group: text };
 }
 
@@ -106,10 +110,16 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
  * failed attempts. It writes none for an attempt that a crash interrupted (`unknown`).
  */
 function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
-  const group = `${show(name)} ${show(status)}`;
+  const group = `${displayValue(name)} ${displayValue(status)}`;
   if (status === 'unknown')
-    return { kind: 'failure', text: `The host stopped during ${show(name)} (${show(key)}), so its outcome is unknown.`, group };
-  return status === 'failed' && room !== 'flow' ? { kind: 'failure', text: `${show(name)} (${show(key)}) failed.`, group } : null;
+    return {
+      kind: 'failure',
+      text: `The host stopped during ${displayValue(name)} (${displayValue(key)}), so its outcome is unknown.`,
+      group,
+    };
+  return status === 'failed' && room !== 'flow'
+    ? { kind: 'failure', text: `${displayValue(name)} (${displayValue(key)}) failed.`, group }
+    : null;
 }
 
 function flowEvent(body: Body): LedgerEvent | null {
@@ -119,23 +129,23 @@ function flowEvent(body: Body): LedgerEvent | null {
   if (typeof requested === 'string')
     return {
       kind: 'approval-request',
-      text: `${show(took)} was held for approval${reasonSuffix(requested)}`,
+      text: `${displayValue(took)} was held for approval${reasonSuffix(requested)}`,
       group: requested,
       subject,
     };
   const [kind, pastTense] = decision === 'approve' ? (['approval', 'approved'] as const) : (['rejection', 'rejected'] as const);
-  const text = `${show(by)} ${pastTense} ${show(took)}${reasonSuffix(comment)}`;
+  const text = `${displayValue(by)} ${pastTense} ${displayValue(took)}${reasonSuffix(comment)}`;
   return { kind, text, group: text, subject };
 }
 
 /** Describes a failed attempt of an agent. A denied or halted message is not a failure; its dead letter is a separate event. */
 function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: Body): LedgerEvent | null {
   if (typeof failed !== 'string' && (typeof final !== 'string' || final === 'denied' || final === 'halted')) return null;
-  const what = typeof failed === 'string' ? `failed attempt ${show(attempt)} at` : 'gave up on';
+  const what = typeof failed === 'string' ? `failed attempt ${displayValue(attempt)} at` : 'gave up on';
   return {
     kind: 'failure',
-    text: `The agent ${show(agent)} ${what} ${show(took)}${reasonSuffix(detail)}`,
-    group: `${show(agent)} ${show(took)} ${show(failed ?? final)} ${typeof failed}`,
+    text: `The agent ${displayValue(agent)} ${what} ${displayValue(took)}${reasonSuffix(detail)}`,
+    group: `${displayValue(agent)} ${displayValue(took)} ${displayValue(failed ?? final)} ${typeof failed}`,
   };
 }
 
@@ -143,15 +153,15 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
 function taskEvent(body: Body): LedgerEvent | null {
   const { task, fence, held, approved, refused, by, agent } = body;
   if (typeof task !== 'string' || typeof fence !== 'number') return null;
-  const [subject, text] = [`task ${task}`, `Task ${show(task)}, ${show(formatEntry('decision', body))}.`];
+  const [subject, text] = [`task ${task}`, `Task ${displayValue(task)}, ${displayValue(formatEntry('decision', body))}.`];
   if (Array.isArray(held)) return { kind: 'approval-request', text, subject };
   if (Array.isArray(approved)) return { kind: 'approval', text, subject };
   if (!Array.isArray(refused)) return null;
   if (typeof by === 'string') return { kind: 'rejection', text, subject };
-  const rules = refused.length === 0 ? '' : ` (${show(refused.join(', '))})`;
+  const rules = refused.length === 0 ? '' : ` (${displayValue(refused.join(', '))})`;
   return {
     kind: 'failure',
-    text: `Attempt ${fence} of ${show(agent)} at task ${show(task)} did not land${rules}.`,
+    text: `Attempt ${fence} of ${displayValue(agent)} at task ${displayValue(task)} did not land${rules}.`,
     group: subject,
   };
 }
@@ -166,30 +176,42 @@ function controlEvent(body: Body): LedgerEvent | null {
     const { value, percent, reason } = body;
     const share = typeof percent === 'number' && percent < 100 ? ` for ${percent} % of the messages` : '';
     const change =
-      value === null ? `reset the flag ${show(flag)}` : `set the flag ${show(flag)} to ${show(JSON.stringify(value))}${share}`;
-    return { kind: 'flag', text: `${show(by)} ${change}${reasonSuffix(reason)}` };
+      value === null
+        ? `reset the flag ${displayValue(flag)}`
+        : `set the flag ${displayValue(flag)} to ${displayValue(JSON.stringify(value))}${share}`;
+    return { kind: 'flag', text: `${displayValue(by)} ${change}${reasonSuffix(reason)}` };
   }
   if (typeof letter === 'string' && (done === 'retried' || done === 'dropped'))
-    return { kind: `dead-letter-${done}`, text: `${show(by)} ${done} a dead letter.`, group: show(by), subject: letter };
+    return {
+      kind: `dead-letter-${done}`,
+      text: `${displayValue(by)} ${done} a dead letter.`,
+      group: displayValue(by),
+      subject: letter,
+    };
   if (typeof alert === 'string') {
-    const group = `${show(alert)} ${body['state'] === 'resolved' ? 'was resolved' : 'fired'}`;
+    const group = `${displayValue(alert)} ${body['state'] === 'resolved' ? 'was resolved' : 'fired'}`;
     return { kind: 'alert', text: `The alert ${group}${reasonSuffix(detail)}`, group };
   }
   if (typeof account === 'string')
-    return { kind: 'alert', text: `The budget of ${show(account)} was exhausted.`, group: account };
-  if (typeof stop === 'string') return { kind: 'stop', text: `The run began to stop (${show(stop)})${reasonSuffix(detail)}` };
+    return { kind: 'alert', text: `The budget of ${displayValue(account)} was exhausted.`, group: account };
+  if (typeof stop === 'string')
+    return { kind: 'stop', text: `The run began to stop (${displayValue(stop)})${reasonSuffix(detail)}` };
   if (typeof release !== 'object' || release === null) return null;
   const { edition, state, share, why } = release as Body;
-  const now = state === 'trying' ? `gets ${show(share)} % of the messages` : `was ${show(state).replace('-', ' ')}`;
-  return { kind: 'canary', text: `Version ${show(edition)} of the agent ${show(body['agent'])} ${now}${reasonSuffix(why)}` };
+  const stateText =
+    state === 'trying' ? `gets ${displayValue(share)} % of the messages` : `was ${displayValue(state).replace('-', ' ')}`;
+  return {
+    kind: 'canary',
+    text: `Version ${displayValue(edition)} of the agent ${displayValue(body['agent'])} ${stateText}${reasonSuffix(why)}`,
+  };
 }
 
 /** Ends a sentence, with the recorded reason in quotes if there is one. */
 function reasonSuffix(reason: unknown): string {
-  return typeof reason === 'string' && reason !== '' ? `: "${show(reason)}"` : '.';
+  return typeof reason === 'string' && reason !== '' ? `: "${displayValue(reason)}"` : '.';
 }
 
-function show(value: unknown): string {
+function displayValue(value: unknown): string {
   const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? 'unknown');
   return text.length <= DETAIL_CHARS_MAX
     ? text

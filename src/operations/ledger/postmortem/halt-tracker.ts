@@ -35,30 +35,30 @@ export class HaltTracker {
    * Adds an event, in order of time. Work that a halted host completes counts as `during` the halt. The first work that it
    * completes after the halt has ended is the recovery.
    */
-  add({ kind, halt }: LedgerEvent, cited: Citation, isInPeriod: boolean): void {
-    if (halt !== undefined) return kind === 'halt' ? this.#applied(halt, cited) : this.#lifted(halt, cited);
-    if (PROBLEMS.has(kind) && isInPeriod) this.#problems = plusOne(this.#problems, cited);
+  add({ kind, halt }: LedgerEvent, citation: Citation, isInPeriod: boolean): void {
+    if (halt !== undefined) return kind === 'halt' ? this.#onApplied(halt, citation) : this.#onLifted(halt, citation);
+    if (PROBLEMS.has(kind) && isInPeriod) this.#problems = plusOne(this.#problems, citation);
     if (kind !== 'completed' && kind !== 'restart') return;
     for (const tracked of this.#halts.values()) {
       const { account, hosts } = tracked;
-      const state = hosts.get(cited.ledger);
+      const state = hosts.get(citation.ledger);
       if (state === undefined || account.recovered !== null) continue;
       // A host that is down when a halt is lifted never records the lifting. If the halt had stopped all of the host's work, any
       // work after a restart shows that the halt has ended.
       if (kind === 'restart')
-        hosts.set(cited.ledger, state === 'halted' && stopsWholeHost(account, cited.ledger) ? 'restarted' : state);
-      else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, cited) };
-      else tracked.account = { ...account, recovered: cited, timeToRecoverMs: Math.max(0, cited.at - account.orderedAt) };
+        hosts.set(citation.ledger, state === 'halted' && stopsWholeHost(account, citation.ledger) ? 'restarted' : state);
+      else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, citation) };
+      else tracked.account = { ...account, recovered: citation, timeToRecoverMs: Math.max(0, citation.at - account.orderedAt) };
     }
   }
 
-  #applied({ epoch, clusterEpoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
+  #onApplied({ epoch, clusterEpoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
     const key = clusterEpoch === undefined ? epoch : -clusterEpoch;
     const known = this.#halts.get(key);
     if (known?.hosts.has(applied.ledger) === true) return;
-    const unknown = { before: this.#problems, during: null, lifted: null, recovered: null, timeToRecoverMs: null };
+    const initialFields = { before: this.#problems, during: null, lifted: null, recovered: null, timeToRecoverMs: null };
     const account = {
-      ...(known?.account ?? { id: `halt/${Math.abs(key)}`, scope, level, by, reason, orderedAt, ...unknown }),
+      ...(known?.account ?? { id: `halt/${Math.abs(key)}`, scope, level, by, reason, orderedAt, ...initialFields }),
       applied,
       timeToHaltMs: Math.max(0, applied.at - orderedAt),
     };
@@ -67,12 +67,12 @@ export class HaltTracker {
   }
 
   /** Records that a host saw the lifting of the halt whose epoch is `ends`. */
-  #lifted({ ends, clusterEpoch, by, at }: HaltRecord, cited: Citation): void {
+  #onLifted({ ends, clusterEpoch, by, at }: HaltRecord, citation: Citation): void {
     const tracked = ends === undefined ? undefined : (this.#halts.get(-(clusterEpoch ?? 0)) ?? this.#halts.get(ends));
     if (tracked === undefined) return;
     const { account, hosts } = tracked;
-    hosts.set(cited.ledger, 'lifted');
-    tracked.account = { ...account, lifted: account.lifted ?? { ...cited, by, afterMs: Math.max(0, at - account.orderedAt) } };
+    hosts.set(citation.ledger, 'lifted');
+    tracked.account = { ...account, lifted: account.lifted ?? { ...citation, by, afterMs: Math.max(0, at - account.orderedAt) } };
   }
 }
 

@@ -117,7 +117,7 @@ export class MachineBus implements Bus, Membership {
     await this.#election;
     const bus = this.#bus!;
     if (bus instanceof SocketSpoke) return void bus.close();
-    await this.#swap(this.#revision, null).catch(() => {}); // on failure, the other hosts notice when they cannot connect
+    await this.#swapHubEntry(this.#revision, null).catch(() => {}); // on failure, the other hosts notice when they cannot connect
     await bus.close();
   }
 
@@ -138,7 +138,7 @@ export class MachineBus implements Bus, Membership {
       register.read(HUB, (error, found) => (error === null ? resolve(found) : reject(error))),
     );
     if (entry !== null && entry.revision !== unreachable) {
-      if (entry.revision !== this.#revision) this.#follow(entry);
+      if (entry.revision !== this.#revision) this.#becomeSpoke(entry);
       return;
     }
     const { sockets = socketHome() } = this.#options;
@@ -148,7 +148,7 @@ export class MachineBus implements Bus, Membership {
     let swapped: number | null = null;
     try {
       await hub.listen();
-      swapped = await this.#swap(entry?.revision ?? 0, { host: this.#name, path });
+      swapped = await this.#swapHubEntry(entry?.revision ?? 0, { host: this.#name, path });
     } finally {
       if (swapped === null) await hub.close();
     }
@@ -158,7 +158,7 @@ export class MachineBus implements Bus, Membership {
     this.#switchTo(hub, swapped);
   }
 
-  #follow({ value, revision }: Registered): void {
+  #becomeSpoke({ value, revision }: Registered): void {
     const { host, path } = JSON.parse(value) as HubEntry;
     if (this.#bus instanceof SocketSpoke) {
       this.#revision = revision;
@@ -201,7 +201,7 @@ export class MachineBus implements Bus, Membership {
   }
 
   /** Compare-and-swaps the hub entry. Returns the new revision, or null if another host changed it first. */
-  #swap(expected: number, entry: HubEntry | null): Promise<number | null> {
+  #swapHubEntry(expected: number, entry: HubEntry | null): Promise<number | null> {
     return new Promise((resolve, reject) =>
       this.#options.register.swap(HUB, expected, entry === null ? null : JSON.stringify(entry), (error, swapped) => {
         if (swapped === null) reject(error ?? new Error('the coordination store did not respond'));

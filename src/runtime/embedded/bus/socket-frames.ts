@@ -66,11 +66,11 @@ export class Outgoing {
   /** The latest acknowledgement for the other end. Acknowledgements are cumulative. */
   #latestAck: Envelope | null = null;
   #inFlight: InFlightFrame[] = [];
-  #messages = 0;
-  #bytes = 0;
-  #number = 0;
+  #inFlightMessages = 0;
+  #inFlightBytes = 0;
+  #lastFrameNumber = 0;
   #line: FrameLine | null = null;
-  #isFull = false;
+  #isSocketFull = false;
   #scheduled = false;
   #timer: NodeJS.Timeout | null = null;
 
@@ -80,7 +80,7 @@ export class Outgoing {
 
   /** Messages that the other end has not acknowledged. */
   get size(): number {
-    return this.#lanes.size + this.#resend.length + this.#messages;
+    return this.#lanes.size + this.#resend.length + this.#inFlightMessages;
   }
 
   /** When the oldest frame that needs an acknowledgement was sent, or null if there is none. */
@@ -108,12 +108,12 @@ export class Outgoing {
     this.#lanes.remove((envelope) => !keep(envelope));
     this.#inFlight = [];
     this.#latestAck = null;
-    [this.#messages, this.#bytes, this.#number] = [0, 0, 0];
+    [this.#inFlightMessages, this.#inFlightBytes, this.#lastFrameNumber] = [0, 0, 0];
     this.#line = line;
-    this.#isFull = false;
+    this.#isSocketFull = false;
     line.socket.on('drain', () => {
       if (this.#line !== line) return;
-      this.#isFull = false;
+      this.#isSocketFull = false;
       this.#flush();
     });
     this.flushSoon();
@@ -134,8 +134,8 @@ export class Outgoing {
   acknowledged(number: number): void {
     while (this.#inFlight.length > 0 && this.#inFlight[0]!.number <= number) {
       const { envelopes, bytes } = this.#inFlight.shift()!;
-      this.#messages -= envelopes.length;
-      this.#bytes -= bytes;
+      this.#inFlightMessages -= envelopes.length;
+      this.#inFlightBytes -= bytes;
     }
     if (this.#lanes.size + this.#resend.length >= FRAME_MESSAGES_FLUSH || this.#timer === null) this.flushSoon();
   }
@@ -154,7 +154,7 @@ export class Outgoing {
   #flush(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    while (this.#line !== null && !this.#isFull) {
+    while (this.#line !== null && !this.#isSocketFull) {
       const line = this.#line;
       if (this.#builder === null || this.#table !== line.table) {
         this.#builder = new FrameBuilder(line.table);
@@ -162,13 +162,13 @@ export class Outgoing {
       }
       // The window is completely full, so put the latest acknowledgement in `#resend`, which bypasses it. Do so only while the
       // peer owes an acknowledgement: a peer that stays silent is then disconnected, which limits how far the window is exceeded.
-      if (this.#messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE && this.#latestAck !== null && this.unackedSince !== null) {
+      if (this.#inFlightMessages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE && this.#latestAck !== null && this.unackedSince !== null) {
         this.#resend.push(this.#latestAck);
         this.#latestAck = null;
       }
       const builder = this.#builder;
       const envelopes: Envelope[] = [];
-      for (let next = this.#next(envelopes.length); next !== undefined; next = this.#next(envelopes.length)) {
+      for (let next = this.#peekNext(envelopes.length); next !== undefined; next = this.#peekNext(envelopes.length)) {
         const added = builder.isDue ? 'full' : this.#add(builder, next);
         if (added === 'full') break;
         this.#shift(next.priority);
@@ -181,11 +181,11 @@ export class Outgoing {
         this.#resend.unshift(...envelopes);
         return builder.clear();
       }
-      this.#number += 1;
-      this.#inFlight.push({ number: this.#number, envelopes, bytes: frame.length, since: this.#options.now() });
-      this.#messages += envelopes.length;
-      this.#bytes += frame.length;
-      this.#isFull = !line.socket.write(frame); // wait for `drain`, or frames would pile up in memory
+      this.#lastFrameNumber += 1;
+      this.#inFlight.push({ number: this.#lastFrameNumber, envelopes, bytes: frame.length, since: this.#options.now() });
+      this.#inFlightMessages += envelopes.length;
+      this.#inFlightBytes += frame.length;
+      this.#isSocketFull = !line.socket.write(frame); // wait for `drain`, or frames would pile up in memory
     }
   }
 
@@ -195,11 +195,11 @@ export class Outgoing {
   #add(builder: FrameBuilder, envelope: Envelope): 'added' | 'full' | Refusal {
     const before = this.#options.before(envelope);
     if (before === null) return builder.add(envelope);
-    const alone = builder.count === 0;
+    const wasFrameEmpty = builder.count === 0;
     const first = builder.add(before);
     if (first !== 'added') return first;
     const added = builder.add(envelope);
-    if (added !== 'full' || !alone) return added; // if only the signature fitted, both are added to the next frame
+    if (added !== 'full' || !wasFrameEmpty) return added; // if only the signature fitted, both are added to the next frame
     return { reason: 'invalid', detail: `message ${envelope.id} and its signature do not fit into ${FRAME_BYTES_MAX} bytes` };
   }
 
@@ -207,12 +207,12 @@ export class Outgoing {
    * Returns the next envelope that the send window allows, without removing it. `adding` is the number of envelopes in the frame
    * being built. Once the window is full, only priority 0 may use the reserve.
    */
-  #next(adding: number): Envelope | undefined {
+  #peekNext(adding: number): Envelope | undefined {
     const resend = this.#resend[0];
     if (resend !== undefined) return resend; // a resent message was already admitted to the window
-    const messages = this.#messages + adding;
+    const messages = this.#inFlightMessages + adding;
     if (messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE) return undefined;
-    const isFull = messages >= IN_FLIGHT_MAX || this.#bytes + this.#builder!.bytes >= IN_FLIGHT_BYTES_MAX;
+    const isFull = messages >= IN_FLIGHT_MAX || this.#inFlightBytes + this.#builder!.bytes >= IN_FLIGHT_BYTES_MAX;
     return this.#lanes.peek(isFull ? 0 : 3);
   }
 

@@ -34,7 +34,7 @@ const OVERLOADS_MAX = 4096; // a spoke that sends this many messages to full que
 const PRESSURE_POLL_MS = 1; // how often to check whether backpressure has ended; short, so that receivers never run out of work
 
 /** Delivery state of one address on a spoke. `ahead` has the messages sent but not yet consumed, per priority lane. */
-interface Forward {
+interface AddressDelivery {
   spoke: Spoke;
   readonly ahead: [Envelope[], Envelope[], Envelope[], Envelope[]];
   /** The total number of messages in `ahead`. */
@@ -67,7 +67,7 @@ export class SocketHub implements Bus, Membership {
   readonly #bus: Bus & Membership;
   readonly #spokes = new Map<string, Spoke>();
   /** Delivery state by address. */
-  readonly #forwards = new Map<string, Forward>();
+  readonly #forwards = new Map<string, AddressDelivery>();
   /** The spoke of each sender, to which its undelivered messages are returned. */
   readonly #sources = new Map<string, Spoke>();
   /** Audiences under backpressure, with the spokes that have been notified. */
@@ -256,25 +256,25 @@ export class SocketHub implements Bus, Membership {
   #onDisconnect(spoke: Spoke): void {
     spoke.link = null;
     spoke.outgoing.disconnect();
-    for (const [address, forward] of this.#forwards) if (forward.spoke === spoke) this.#stop(address, forward);
+    for (const [address, forward] of this.#forwards) if (forward.spoke === spoke) this.#detachAddress(address, forward);
   }
 
   /** Detaches an address. Its pool messages go to other members, and the rest wait until it is attached again. */
-  #stop(address: string, forward: Forward): void {
+  #detachAddress(address: string, forward: AddressDelivery): void {
     this.#bus.detach(address);
     forward.ahead.forEach((_, lane) => this.#requeuePoolMessages(forward, lane as Priority, Infinity));
   }
 
   /** Returns the first `count` pool messages of a lane to the exchange. */
-  #requeuePoolMessages(forward: Forward, lane: Priority, count: number): void {
-    const back: Envelope[] = [];
+  #requeuePoolMessages(forward: AddressDelivery, lane: Priority, count: number): void {
+    const requeued: Envelope[] = [];
     forward.ahead[lane] = forward.ahead[lane].filter((envelope) => {
-      const isRequeued = back.length < count && isFromPool(envelope);
-      if (isRequeued) back.push(envelope);
+      const isRequeued = requeued.length < count && isFromPool(envelope);
+      if (isRequeued) requeued.push(envelope);
       return !isRequeued;
     });
-    forward.count -= back.length;
-    for (const envelope of back) this.#bus.send(envelope);
+    forward.count -= requeued.length;
+    for (const envelope of requeued) this.#bus.send(envelope);
   }
 
   /** Handles one envelope from a spoke: authorizes and routes an application message, or applies a control message. */
@@ -307,7 +307,7 @@ export class SocketHub implements Bus, Membership {
       spoke.outgoing.acknowledged(counts[0] ?? 0);
       for (const [each, { spoke: of, told: notified }] of this.#forwards) if (of === spoke && !notified) this.#bus.resume(each);
     } else if (forward?.spoke !== spoke) return;
-    else if (control.do === 'detach') this.#stop(address, forward);
+    else if (control.do === 'detach') this.#detachAddress(address, forward);
     else if (control.do === 'taken') {
       counts.forEach((count, lane) => {
         const ahead = forward.ahead[lane as Priority];
@@ -363,7 +363,7 @@ export class SocketHub implements Bus, Membership {
 
   /** Attaches an address to a spoke. The latest spoke to attach an address takes it over, with all unconsumed messages. */
   #attachSpoke(spoke: Spoke, address: string): void {
-    const forward: Forward = this.#forwards.get(address) ?? {
+    const forward: AddressDelivery = this.#forwards.get(address) ?? {
       spoke,
       ahead: [[], [], [], []],
       count: 0,
@@ -392,7 +392,7 @@ export class SocketHub implements Bus, Membership {
    * Queues a message for the spoke, preceded by a `to` message if the lane's recipient or the pull mode has changed. Returns
    * false if the spoke's queue is full.
    */
-  #forward(forward: Forward, address: string, envelope: Envelope): boolean {
+  #forward(forward: AddressDelivery, address: string, envelope: Envelope): boolean {
     const { spoke, pull } = forward;
     const lane = envelope.priority;
     if (spoke.to[lane] !== address || forward.told !== pull) {
@@ -413,8 +413,8 @@ export class SocketHub implements Bus, Membership {
       // Deferred, so the rejections are sent first.
       setImmediate(() => setImmediate(() => connection?.closeWithError({ reason: 'overloaded', detail })));
     }
-    const back = (): Envelope => controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now());
-    if (spoke === undefined || spoke.link === null || !spoke.outgoing.push(back())) {
+    const undeliveredReport = (): Envelope => controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now());
+    if (spoke === undefined || spoke.link === null || !spoke.outgoing.push(undeliveredReport())) {
       this.#options.onUndelivered(envelope, refusal);
     }
   }

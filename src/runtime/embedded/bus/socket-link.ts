@@ -178,11 +178,11 @@ export class SocketLink implements FrameLine {
     if (this.#closed) return;
     if (this.#buffered !== null) return void this.#buffered.push(unit);
     if (isSetupRecord(unit)) return this.#handleHandshakeRecord(unit);
-    const met = this.#established;
-    if (met === null) return this.closeWithError({ reason: 'denied', detail: 'received a frame before the handshake' });
+    const established = this.#established;
+    if (established === null) return this.closeWithError({ reason: 'denied', detail: 'received a frame before the handshake' });
     const { door, identity, now, onForged } = this.#options;
-    const opened = openFrame(unit, met.table, (claims, bytes, tag) => {
-      const { peer, peerKeyId } = met.session;
+    const opened = openFrame(unit, established.table, (claims, bytes, tag) => {
+      const { peer, peerKeyId } = established.session;
       const refusal: Refusal | null =
         `host:${identity.realm}/${claims.from}` === peer
           ? door.unseal(claims, bytes, tag, now())
@@ -243,15 +243,15 @@ export class SocketLink implements FrameLine {
     const { send, met } = step.value;
     if (met !== null) {
       this.#handshake = null;
-      const before = this.peer;
+      const previousPeer = this.peer;
       const refused =
-        before === null || before === met.session.peer
+        previousPeer === null || previousPeer === met.session.peer
           ? this.#options.door.add(met.session)
-          : ({ reason: 'bad-signature', detail: `${met.session.peer} renewed the session of ${before}` } as const);
+          : ({ reason: 'bad-signature', detail: `${met.session.peer} renewed the session of ${previousPeer}` } as const);
       if (refused !== null) return this.closeWithError(refused);
       this.#established = met;
       if (send !== null) this.socket.write(send);
-      if (before === null) this.#options.onMet(this);
+      if (previousPeer === null) this.#options.onMet(this);
       else this.#options.onRenewed();
     } else if (send !== null) this.socket.write(send);
   }

@@ -55,7 +55,7 @@ export class SocketSpoke implements Bus, Membership {
   readonly #trust: SocketTrust;
   readonly #outgoing: Outgoing;
   #hub: { readonly host: string; readonly path: string };
-  readonly #locals = new Map<string, LocalReceiver>();
+  readonly #receivers = new Map<string, LocalReceiver>();
   readonly #joined = new Map<string, Set<string>>();
   /** The destinations for which the hub has reported backpressure. */
   readonly #backpressure = new Set<string>();
@@ -77,7 +77,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#connect();
     this.#stopSweeping = sharedInterval(SWEEP_MS, () => {
       const now = options.now();
-      for (const { exchange } of this.#locals.values()) if (exchange.expiry < now) exchange.sweep(now);
+      for (const { exchange } of this.#receivers.values()) if (exchange.expiry < now) exchange.sweep(now);
       if (this.#link !== null) closeIfStalled(this.#link, this.#outgoing, now);
     });
   }
@@ -109,7 +109,7 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   attach(address: string, receive: Receive): void {
-    assert(!this.#locals.has(address), `${address} already has a receiver on this bus`);
+    assert(!this.#receivers.has(address), `${address} already has a receiver on this bus`);
     const local: LocalReceiver = {
       receive: this.#trust.wrapReceiver(receive),
       exchange: this.#createExchange(address),
@@ -117,17 +117,17 @@ export class SocketSpoke implements Bus, Membership {
       full: false,
       taken: [0, 0, 0, 0],
     };
-    this.#locals.set(address, local);
+    this.#receivers.set(address, local);
     this.#attachLocal(address, local);
     this.#sendControl({ do: 'attach', address });
   }
 
   detach(address: string): void {
-    if (this.#locals.delete(address)) this.#sendControl({ do: 'detach', address });
+    if (this.#receivers.delete(address)) this.#sendControl({ do: 'detach', address });
   }
 
   resume(address: string): void {
-    const local = this.#locals.get(address);
+    const local = this.#receivers.get(address);
     local?.exchange.resume(address);
     if (local?.pull !== true && local?.full !== true) return;
     local.full = false;
@@ -216,7 +216,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#backpressure.clear();
     this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || parseControlMessage(envelope)?.do === 'leave');
     for (const control of this.#trust.certificates()) this.#sendControl(control);
-    for (const [address, local] of this.#locals) {
+    for (const [address, local] of this.#receivers) {
       // The hub resends everything not reported as consumed. Drop the buffered messages, or they would be duplicated and
       // reordered.
       local.exchange = this.#createExchange(address);
@@ -234,13 +234,13 @@ export class SocketSpoke implements Bus, Membership {
       const refusal = this.#trust.authorize(envelope, connection);
       if (refusal !== null) return this.#reject(address, envelope, refusal);
       // If the address has been detached, the message is ignored here. The hub keeps it until it is reported as consumed.
-      return this.#locals.get(address)?.exchange.arrive(address, envelope);
+      return this.#receivers.get(address)?.exchange.arrive(address, envelope);
     }
     const control = parseControlMessage(envelope);
     if (control !== null && this.#trust.handleTrustControl(control, connection)) return;
     if (control?.do === 'to') {
       this.#recipientByLane[envelope.priority] = control.address;
-      const local = this.#locals.get(control.address);
+      const local = this.#receivers.get(control.address);
       if (local !== undefined) local.pull = control.counts[0] === 1;
     } else if (control?.do === 'got') this.#outgoing.acknowledged(control.counts[0] ?? 0);
     else if (control?.do === 'pressed' && control.counts[0] === 1) this.#backpressure.add(control.address);
@@ -251,7 +251,7 @@ export class SocketSpoke implements Bus, Membership {
   #createExchange(address: string): Exchange {
     const exchange: Exchange = new Exchange({
       onReady: () =>
-        void setImmediate(() => this.#locals.get(address)?.exchange === exchange && exchange.deliver(this.#options.now())),
+        void setImmediate(() => this.#receivers.get(address)?.exchange === exchange && exchange.deliver(this.#options.now())),
       onUndelivered: (envelope, refusal) => {
         this.#reject(address, envelope, refusal);
         if (this.#options.direct !== true) this.#options.onUndelivered(envelope, refusal);
@@ -284,7 +284,7 @@ export class SocketSpoke implements Bus, Membership {
 
   /** Counts a consumed message for the next report to the hub. */
   #countConsumed(address: string, lane: Priority): void {
-    const local = this.#locals.get(address);
+    const local = this.#receivers.get(address);
     if (local === undefined) return;
     local.taken[lane] += 1;
     this.#reportSoon();
@@ -299,7 +299,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#reporting = true;
     setImmediate(() => {
       this.#reporting = false;
-      for (const [address, { taken, full, exchange }] of this.#locals) {
+      for (const [address, { taken, full, exchange }] of this.#receivers) {
         if (taken.some((count) => count > 0)) this.#sendControl({ do: 'taken', address, counts: [...taken] });
         taken.fill(0);
         const back = full ? exchange.withdraw(address, isFromPool) : [];

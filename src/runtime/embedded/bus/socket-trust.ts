@@ -31,7 +31,7 @@ export class SocketTrust {
   readonly #options: SocketBusOptions;
   readonly #relayed: boolean;
   readonly #frameVerifier: FrameAuthenticator;
-  readonly #speakers: SenderAuthenticator;
+  readonly #senderAuthenticator: SenderAuthenticator;
   readonly #signedFrameCounts = new Map<string, number>();
   readonly #connectionStates = new WeakMap<SocketLink, ConnectionState>();
   /** The message being delivered, as the receiver sees it and as it was before unknown properties were dropped. */
@@ -47,7 +47,7 @@ export class SocketTrust {
     this.#options = options;
     this.#relayed = relayed;
     this.#frameVerifier = new FrameAuthenticator({ ring, realm, host, since: options.now() });
-    this.#speakers = new SenderAuthenticator({
+    this.#senderAuthenticator = new SenderAuthenticator({
       ring,
       host: `host:${realm}/${host}`,
       contract: (type) => contracts.get(type),
@@ -81,7 +81,7 @@ export class SocketTrust {
   outgoing(onRefused: (envelope: Envelope, refusal: Refusal) => void): Outgoing {
     const { now } = this.#options;
     const before = (envelope: Envelope): Envelope | null => {
-      const signature = this.#speakers.findSignature(envelope);
+      const signature = this.#senderAuthenticator.findSignature(envelope);
       if (signature === undefined) return null;
       return controlEnvelope({ do: 'signed', address: envelope.id, other: base64(signature) }, now(), envelope.priority);
     };
@@ -91,15 +91,15 @@ export class SocketTrust {
   /** Signs the message if its contract requires it. On failure, calls `onUndelivered` and returns null. */
   sign(envelope: Envelope): Envelope | null {
     const { now, onUndelivered } = this.#options;
-    const signed = this.#speakers.sign(envelope, now());
+    const signed = this.#senderAuthenticator.sign(envelope, now());
     if (signed.ok) return signed.envelope;
     onUndelivered(envelope, signed.refusal);
     return null;
   }
 
   certificates(): readonly (Pick<ControlMessage, 'do'> & Partial<ControlMessage>)[] {
-    const shown = this.#options.identity.certificates?.() ?? [];
-    return shown.map((bytes) => ({ do: 'certificate', other: base64(bytes) }));
+    const ownCertificates = this.#options.identity.certificates?.() ?? [];
+    return ownCertificates.map((bytes) => ({ do: 'certificate', other: base64(bytes) }));
   }
 
   /** Handles a certificate or signature control message. Returns false for any other kind. */
@@ -109,7 +109,7 @@ export class SocketTrust {
       const refusal =
         bytes === null
           ? ({ reason: 'invalid', detail: 'a certificate is not valid base64' } as const)
-          : this.#speakers.addCertificate(bytes, from.peer!, this.#options.now());
+          : this.#senderAuthenticator.addCertificate(bytes, from.peer!, this.#options.now());
       if (refusal !== null) this.#countRejection(refusal, from);
       return true;
     }
@@ -123,7 +123,7 @@ export class SocketTrust {
     const state = this.#connectionStates.get(from)!;
     const signature = state.signature?.id === envelope.id ? state.signature.bytes : null;
     state.signature = null;
-    const refusal = this.#speakers.checkSender(envelope, from.peer!, signature, this.#relayed, this.#options.now());
+    const refusal = this.#senderAuthenticator.checkSender(envelope, from.peer!, signature, this.#relayed, this.#options.now());
     if (refusal === null) return null;
     this.#countRejection(refusal, from);
     const { identity, onBreach } = this.#options;
@@ -141,8 +141,8 @@ export class SocketTrust {
    */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     const { now } = this.#options;
-    if (this.#delivering?.includes(envelope) === true) return this.#speakers.revoked(envelope, now());
-    return this.#speakers.verify(envelope, again, now());
+    if (this.#delivering?.includes(envelope) === true) return this.#senderAuthenticator.revoked(envelope, now());
+    return this.#senderAuthenticator.verify(envelope, again, now());
   }
 
   /** Wraps a receiver so that it sees only the properties that its version of the contract defines. */

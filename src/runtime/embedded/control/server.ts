@@ -116,7 +116,7 @@ function serveClient(socket: Socket, handler: ControlHandler, idleMsMax: number)
   socket.setTimeout(idleMsMax).on('timeout', () => socket.destroy());
   socket.on('end', () => socket.end()); // fires after the last reply, because the socket is paused until then
   socket.on('error', () => socket.destroy()); // the client is gone, so the error cannot be reported
-  const work = async (): Promise<void> => {
+  const handleQueuedLines = async (): Promise<void> => {
     for (let line = lines.shift(); line !== undefined && !socket.destroyed; line = lines.shift()) {
       if (line === null) return rejectOversizedRequest(socket);
       socket.setTimeout(0); // the client is not idle while it waits for the handler
@@ -130,7 +130,7 @@ function serveClient(socket: Socket, handler: ControlHandler, idleMsMax: number)
     if (busy) return;
     busy = true;
     socket.pause();
-    void work().then(() => {
+    void handleQueuedLines().then(() => {
       busy = false;
       return socket.resume();
     });

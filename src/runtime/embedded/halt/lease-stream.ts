@@ -56,26 +56,27 @@ interface GrantMessage {
 export function holdLeases({ readable, writable }: TwoWayStream, register: HaltRegister, operator: Operator): Promise<void> {
   const { publicKey, key } = operator;
   const lines = createInterface({ input: readable });
-  let [session, sent, grantedAt, who] = ['', 0, -Infinity, ''];
+  let [session, lastSentEpoch, grantedAt, who] = ['', 0, -Infinity, ''];
   const sendGrant = (question: number | null): void => {
     const readAt = Date.now();
     const { epoch } = register.read();
     const word = { readAt, epoch, session, question };
     const signature = hex(key.sign('halt-lease', utf8(canonicalJson(word))));
-    const orders = register.signed(sent).filter(({ order }) => order.epoch <= epoch); // a newer order goes with the next grant
+    const orders = register.signed(lastSentEpoch).filter(({ order }) => order.epoch <= epoch); // a newer order goes with the next grant
     writable.write(`${JSON.stringify({ word, orders, publicKey, signature } satisfies GrantMessage)}\n`);
-    [sent, grantedAt] = [epoch, performance.now()];
+    [lastSentEpoch, grantedAt] = [epoch, performance.now()];
   };
   const handleLine = (line: string): void => {
     const message = parse(line, 'skein lease follow') as FollowerMessage;
     if ('session' in message) {
-      [session, sent, who] = [message.session, message.after, message.who];
+      [session, lastSentEpoch, who] = [message.session, message.after, message.who];
       register.enter({ who });
     } else if ('question' in message) sendGrant(message.question);
     else register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
   };
   const poll = (): void => {
-    if (session !== '' && (register.read().epoch > sent || performance.now() - grantedAt >= LEASE_PERIOD)) sendGrant(null);
+    if (session !== '' && (register.read().epoch > lastSentEpoch || performance.now() - grantedAt >= LEASE_PERIOD))
+      sendGrant(null);
   };
   let pollTimer: NodeJS.Timeout | undefined;
   return new Promise<void>((resolve, reject) => {
@@ -211,8 +212,8 @@ function applyGrant(
     );
   const { signers } = authority;
   const [key, proof] = [fromHex(publicKey), fromHex(signature)];
-  const known = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
-  if (!known || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto))
+  const isTrustedSigner = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
+  if (!isTrustedSigner || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto))
     throw new Error('a lease is not signed for this connection by an operator of the followed machine');
 }
 
@@ -224,7 +225,15 @@ export function appendFollowed(
     | { readonly kind: 'follow'; readonly authority?: HaltAuthority }
     | { readonly kind: 'relay'; readonly relayed: SignedHaltOrder },
 ): void {
-  const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '', at: Date.now() } as const;
-  const appended = register.append({ ...plain, ...what }, operator.sign);
+  const commonFields = {
+    scope: 'global',
+    level: null,
+    names: null,
+    share: 0,
+    by: operator.name,
+    reason: '',
+    at: Date.now(),
+  } as const;
+  const appended = register.append({ ...commonFields, ...what }, operator.sign);
   if (!appended.ok) throw new Error(appended.refusal.detail);
 }

@@ -146,7 +146,7 @@ export class HaltRegister {
   #dataVersion = -1;
   /** The epoch of the last row read. The log may be ahead, because it inserts a halt of its own for an untrusted row. */
   #lastRowEpoch = 0;
-  #permitted = { until: 0, at: 0 };
+  #lease = { until: 0, at: 0 };
 
   /** Throws `HaltRecordError`. */
   constructor({ path, authority, readOnly = false }: HaltRegisterOptions) {
@@ -158,7 +158,7 @@ export class HaltRegister {
       checkFileFormat(this.#database, 'it', FORMAT);
       if (!readOnly) {
         enableDurableWal(this.#database, LOCK_WAIT_MS);
-        transaction(this.#database, () => this.#prepare(authority));
+        transaction(this.#database, () => this.#createSchema(authority));
       }
       this.#version = this.#database.prepare('PRAGMA data_version');
       this.#selectAfter = this.#database.prepare(
@@ -195,7 +195,7 @@ export class HaltRegister {
         checkFileFormat(this.#database, 'it', FORMAT); // a newer Skein may have migrated it since
         this.#readNewRows();
         const row = this.#database.prepare('SELECT until, at FROM permitted').get();
-        this.#permitted = { until: Number(row?.['until'] ?? 0), at: Number(row?.['at'] ?? 0) };
+        this.#lease = { until: Number(row?.['until'] ?? 0), at: Number(row?.['at'] ?? 0) };
         this.#dataVersion = version;
       }
       return this.#log!;
@@ -211,15 +211,15 @@ export class HaltRegister {
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;
     if (this.#log.cluster !== null) return LEASE_LIFE - Math.min(Math.max(clusterLeaseLeft(this.#path), 0), LEASE_LIFE);
-    const left = Date.now() - this.#permitted.at > REBOOT_MS ? 0 : this.#permitted.until - machineNow();
+    const left = Date.now() - this.#lease.at > REBOOT_MS ? 0 : this.#lease.until - machineNow();
     // More than `LEASE_LIFE` remaining means that the lease predates a reboot, so treat it as expired.
     return left > LEASE_LIFE ? LEASE_LIFE : LEASE_LIFE - Math.max(left, 0);
   }
 
   /** Stores a lease from the followed machine. `until` is measured by `machineNow`. */
   permit(until: MonotonicMillis): void {
-    this.#permitted = { until, at: Date.now() };
-    this.#write('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#permitted.at);
+    this.#lease = { until, at: Date.now() };
+    this.#write('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#lease.at);
   }
 
   /** The epoch of the last order that the rules for automatic halts have checked, or 0 if none. Throws `HaltRecordError`. */
@@ -354,7 +354,7 @@ export class HaltRegister {
     return new HaltLog(this.firstAuthority, haltCrypto);
   }
 
-  #prepare(authority: HaltAuthority | undefined): void {
+  #createSchema(authority: HaltAuthority | undefined): void {
     const tables = Number(this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
     const application = Number(this.#database.prepare('PRAGMA application_id').get()!['application_id']);
     if (tables > 0 && application !== APPLICATION_ID) throw new Error('it is a database of another program: move it away');

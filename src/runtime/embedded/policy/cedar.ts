@@ -67,7 +67,7 @@ export interface CedarEngine {
 
 let engine: CedarEngine | null = null;
 /** Counts the policy sets that were preparsed, to give each a unique id in the engine. */
-let prepared = 0;
+let preparsedSetCount = 0;
 
 export function cedarEngine(): CedarEngine {
   engine ??= create(createRequire(import.meta.url)('@cedar-policy/cedar-wasm/nodejs') as typeof Cedar);
@@ -102,7 +102,7 @@ function create(cedar: typeof Cedar): CedarEngine {
       }
     },
     reference: (policies, schema) => {
-      const id = `set-${prepared++}`;
+      const id = `set-${preparsedSetCount++}`;
       const answer = cedar.preparsePolicySet(id, toPolicySet(policies));
       if (answer.type === 'failure') throw new Error(`previously parsed policies no longer parse: ${answer.errors[0]?.message}`);
       if (schema === undefined) return (request) => authorize(cedar, { preparsedPolicySetId: id }, request);
@@ -116,21 +116,21 @@ function create(cedar: typeof Cedar): CedarEngine {
 
 function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
   // The engine loses a field named `__proto__` when it builds JavaScript objects, which would change the policy's meaning.
-  if (text.includes('__proto__')) return failed('*', '__proto__ cannot be named in a policy');
+  if (text.includes('__proto__')) return parseFailure('*', '__proto__ cannot be named in a policy');
   const parsed = cedar.checkParsePolicySet({ staticPolicies: text });
   if (parsed.type === 'failure') return { ok: false, problems: toProblems(parsed.errors, text) };
   // JavaScript would round integers beyond 2^53. So the JSON form is built from a copy of the text in which `markLongs` has
   // replaced them with placeholders, and `unmarkLongs` puts their digits back. Each policy keeps its original text.
   const marked = markLongs(text);
-  const [texts, exact] = [splitPolicies(cedar, text), splitPolicies(cedar, marked.text)];
-  if (typeof texts === 'string' || typeof exact === 'string')
-    return failed('*', typeof texts === 'string' ? texts : String(exact));
+  const [texts, markedTexts] = [splitPolicies(cedar, text), splitPolicies(cedar, marked.text)];
+  if (typeof texts === 'string' || typeof markedTexts === 'string')
+    return parseFailure('*', typeof texts === 'string' ? texts : String(markedTexts));
   const policies: CedarPolicy[] = [];
-  for (const [i, part] of exact.entries()) {
+  for (const [i, part] of markedTexts.entries()) {
     const answer = cedar.policyToJson(part);
     if (answer.type === 'failure') return { ok: false, problems: toProblems(answer.errors) };
     const id = answer.json.annotations?.['id'] ?? `policy${i}`;
-    if (policies.some((each) => each.id === id)) return failed(id, `two policies have the id ${id}`);
+    if (policies.some((each) => each.id === id)) return parseFailure(id, `two policies have the id ${id}`);
     policies.push({ id, text: texts[i]!, json: unmarkLongs(answer.json, marked.mark) });
   }
   return { ok: true, policies };
@@ -142,10 +142,10 @@ function splitPolicies(cedar: typeof Cedar, text: string): readonly string[] | s
   if (parts.type === 'failure') return parts.errors.map((each) => each.message).join('; ');
   if (parts.policy_templates.length > 0) return 'templates are not supported: write one policy for each link';
   // Where to continue searching for each policy text, so that identical policies get different positions.
-  const after = new Map<string, number>();
+  const searchFrom = new Map<string, number>();
   const positions = parts.policies.map((part) => {
-    const at = text.indexOf(part, after.get(part) ?? 0);
-    after.set(part, at + part.length);
+    const at = text.indexOf(part, searchFrom.get(part) ?? 0);
+    searchFrom.set(part, at + part.length);
     return { part, at };
   });
   if (positions.some(({ at }) => at === -1)) return 'the Cedar engine returned different policy text than it was given';
@@ -179,7 +179,7 @@ function authorize(cedar: typeof Cedar, names: Prepared, request: CedarRequest):
   return { ok: true, decision, reasons: diagnostics.reason, errors };
 }
 
-const failed = (policy: string, message: string): ParsedPolicies => ({
+const parseFailure = (policy: string, message: string): ParsedPolicies => ({
   ok: false,
   problems: [{ policy, message, help: null, line: null }],
 });

@@ -80,7 +80,7 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
       return null;
     }
   };
-  const names = list(folder);
+  const names = listFolder(folder);
   if (names === null) return { ok: false, problems: [`directory ${folder} does not exist`] };
   if (names.length > FILES_MAX) problems.push(`${names.length} files, at most ${FILES_MAX}`);
   const filesEndingIn = (end: string, from = names): readonly string[] =>
@@ -91,7 +91,7 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   const packs = [];
   for (const file of filesEndingIn('.toml')) packs.push({ file, toml: await parseToml(file, text(file), problems) });
   const readJsonFolder = (inner: string): PolicySources['cases'] =>
-    filesEndingIn('.json', list(join(folder, inner)) ?? []).map((file) => ({ file, json: json(`${inner}/${file}`) }));
+    filesEndingIn('.json', listFolder(join(folder, inner)) ?? []).map((file) => ({ file, json: json(`${inner}/${file}`) }));
   const [cases, contracts] = [readJsonFolder('tests'), readJsonFolder('contracts')];
   const entities = names.includes('entities.json') ? json('entities.json') : [];
   const reviewers = names.includes('reviewers.json') ? json('reviewers.json') : [];
@@ -111,7 +111,7 @@ function combineFiles(names: readonly string[], text: (name: string) => string):
   return { text: lines.flat().join('\n'), at: (line) => places[line - 1] ?? `line ${line}` };
 }
 
-function list(folder: string): readonly string[] | null {
+function listFolder(folder: string): readonly string[] | null {
   return existsSync(folder) ? readdirSync(folder).toSorted() : null;
 }
 
@@ -141,10 +141,10 @@ export class NewerPolicyFormatError extends SkeinError {
 }
 
 /** The subfolders whose files can be copied to another state directory (see `shared` and `putShared`). */
-const SHARED = ['sets', 'proposals', 'capabilities'];
-const isShared = (name: string): boolean => SHARED.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
+const SHARED_FOLDERS = ['sets', 'proposals', 'capabilities'];
+const isShared = (name: string): boolean => SHARED_FOLDERS.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
 
-const versioned = (value: unknown): string => JSON.stringify({ format: FORMAT, ...(value as object) });
+const toVersionedJson = (value: unknown): string => JSON.stringify({ format: FORMAT, ...(value as object) });
 
 function readVersioned(text: string, path: string): unknown {
   const { format = 1, ...value } = JSON.parse(text) as { readonly format?: number };
@@ -176,7 +176,7 @@ export class PolicyFiles {
 
   /** Stores a set under its content hash, so an existing set never changes. */
   putSet(hash: string, set: unknown): void {
-    this.#write(join('sets', `${hash}.json`), versioned(set));
+    this.#write(join('sets', `${hash}.json`), toVersionedJson(set));
   }
 
   /** Saves a contract that a host wants to send but that has not been reviewed. Returns the file's path, for the reviewers. */
@@ -192,7 +192,7 @@ export class PolicyFiles {
   }
 
   putProposal(hash: string, proposal: unknown): void {
-    this.#write(join('proposals', `${hash}.json`), versioned(proposal));
+    this.#write(join('proposals', `${hash}.json`), toVersionedJson(proposal));
   }
 
   /** Returns the stored capabilities. Skipping unreadable ones is safe, because a missing capability grants nothing. */
@@ -213,12 +213,12 @@ export class PolicyFiles {
   }
 
   putCapability(id: string, capability: unknown): void {
-    this.#write(join('capabilities', `${id}.json`), versioned(capability));
+    this.#write(join('capabilities', `${id}.json`), toVersionedJson(capability));
   }
 
   /** Returns the text of every stored set, proposal and capability, by names such as `sets/<hash>.json`. */
   shared(): Map<string, string> {
-    const names = SHARED.flatMap((kind) => (list(join(this.#folder, kind)) ?? []).map((file) => `${kind}/${file}`));
+    const names = SHARED_FOLDERS.flatMap((kind) => (listFolder(join(this.#folder, kind)) ?? []).map((file) => `${kind}/${file}`));
     return new Map(names.filter(isShared).map((name) => [name, readFileSync(join(this.#folder, name), 'utf8')]));
   }
 
@@ -260,7 +260,7 @@ export class PolicyFiles {
   recordDecision(decision: unknown, isRoutine = false): void {
     const lines = unwrittenDecisions.get(this.#decisionsPath);
     if (!this.#recordsDecisions || (isRoutine && (lines?.length ?? 0) >= ROUTINE_PER_BATCH_MAX)) return;
-    const line = versioned(decision);
+    const line = toVersionedJson(decision);
     if (line.length > DECISION_CHARS_MAX) return;
     if (lines !== undefined) return void lines.push(line);
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
@@ -278,8 +278,8 @@ export class PolicyFiles {
    * Removes the recorded decisions about a run's work (actions named `work.*`), because they contain the run's tasks and replies.
    */
   forgetDecisions(run: string): void {
-    const own = `"run":${JSON.stringify(run)}`; // cannot match inside a JSON string, where quotes are escaped
-    this.removeDecisions((line) => line.includes('"name":"work.') && line.includes(own));
+    const runField = `"run":${JSON.stringify(run)}`; // cannot match inside a JSON string, where quotes are escaped
+    this.removeDecisions((line) => line.includes('"name":"work.') && line.includes(runField));
   }
 
   /** Removes the decisions that the predicate selects. It receives each one as JSON text. */
@@ -318,13 +318,13 @@ export class PolicyFiles {
     try {
       for (const name of readdirSync(this.#folder)) if (DECISIONS_DRAFT.test(name)) rmSync(join(this.#folder, name));
       const log = existsSync(path) ? readFileSync(path) : Buffer.alloc(0);
-      let kept = 0;
+      let keptBytes = 0;
       for (let from = 0, to = 0; from < log.length; from = to) {
         to = log.indexOf('\n', from) + 1 || log.length;
-        if (!isRemoved(log.toString('utf8', from, to), from / log.length)) kept += log.copy(log, kept, from, to);
+        if (!isRemoved(log.toString('utf8', from, to), from / log.length)) keptBytes += log.copy(log, keptBytes, from, to);
       }
-      if (kept === log.length) return;
-      writeAtomicSync(path, log.subarray(0, kept), { flush: true, mode: 0o600, temporary: `${path}.new` });
+      if (keptBytes === log.length) return;
+      writeAtomicSync(path, log.subarray(0, keptBytes), { flush: true, mode: 0o600, temporary: `${path}.new` });
       syncPathSync(this.#folder);
     } finally {
       lock.close();

@@ -64,8 +64,13 @@ export function maskedExec(exec: Exec, masker: Masker): Exec {
       stdout?.end();
       stderr?.end();
     });
-    const kept = (bytes: Buffer): Buffer => maskedOutput(bytes, result, options.keepBytes, masker);
-    return { ...result, stdout: kept(result.stdout), stderr: kept(result.stderr), error: masker.text(result.error) };
+    const maskCollected = (bytes: Buffer): Buffer => maskedOutput(bytes, result, options.keepBytes, masker);
+    return {
+      ...result,
+      stdout: maskCollected(result.stdout),
+      stderr: maskCollected(result.stderr),
+      error: masker.text(result.error),
+    };
   };
 }
 

@@ -61,30 +61,30 @@ export class Masker {
    */
   part(bytes: Buffer, cut: { readonly atStart: boolean; readonly atEnd: boolean }): Buffer {
     let text = bytes.toString('latin1').replace(this.#inBytes, MASK);
-    const lead = cut.atStart ? this.#leadingFragment(text) : 0;
-    if (lead >= FRAGMENT_MIN) text = MASK + text.slice(lead);
-    const open = cut.atEnd ? this.#partialSecretStart(text) : text.length;
-    if (text.length - open >= FRAGMENT_MIN) text = text.slice(0, open) + MASK;
+    const fragmentLength = cut.atStart ? this.#leadingFragment(text) : 0;
+    if (fragmentLength >= FRAGMENT_MIN) text = MASK + text.slice(fragmentLength);
+    const fragmentStart = cut.atEnd ? this.#partialSecretStart(text) : text.length;
+    if (text.length - fragmentStart >= FRAGMENT_MIN) text = text.slice(0, fragmentStart) + MASK;
     return Buffer.from(text, 'latin1');
   }
 
   /** Returns a stream that masks its input and passes it to `sink`, even if a secret spans several chunks. */
   stream(sink: (chunk: Buffer) => void): MaskedStream {
-    let held = '';
+    let heldBack = '';
     return {
       push: (chunk) => {
-        const text = held + chunk.toString('latin1');
+        const text = heldBack + chunk.toString('latin1');
         // Hold back a possible start of a secret, but never split a complete match.
         let end = this.#partialSecretStart(text);
         for (const match of text.matchAll(this.#inBytes)) {
           if (match.index < end) end = Math.max(end, match.index + match[0].length);
         }
-        held = text.slice(end);
+        heldBack = text.slice(end);
         if (end > 0) sink(Buffer.from(text.slice(0, end).replace(this.#inBytes, MASK), 'latin1'));
       },
       end: () => {
-        const rest = Buffer.from(held, 'latin1');
-        held = '';
+        const rest = Buffer.from(heldBack, 'latin1');
+        heldBack = '';
         if (rest.length > 0) sink(this.part(rest, { atStart: false, atEnd: true }));
       },
     };
@@ -137,14 +137,14 @@ function encodedForms(value: string): string[] {
  * form for each offset, without the edge characters that also depend on the neighbouring bytes.
  */
 function base64Forms(bytes: Buffer): string[] {
-  const cores = [0, 1, 2].map((offset) =>
+  const offsetForms = [0, 1, 2].map((offset) =>
     Buffer.concat([Buffer.alloc(offset), bytes])
       .toString('base64')
       .slice(Math.ceil((offset * 4) / 3), Math.floor(((offset + bytes.length) * 4) / 3)),
   );
-  const wrapped = cores[0]!.match(new RegExp(`.{1,${BASE64_LINE}}`, 'g')) ?? []; // as base64(1) prints it
-  const urlSafe = cores.map((core) => core.replaceAll('+', '-').replaceAll('/', '_'));
-  return [...cores, ...wrapped, ...urlSafe].filter((form) => form.length >= ENCODED_MIN);
+  const wrapped = offsetForms[0]!.match(new RegExp(`.{1,${BASE64_LINE}}`, 'g')) ?? []; // as base64(1) prints it
+  const urlSafe = offsetForms.map((core) => core.replaceAll('+', '-').replaceAll('/', '_'));
+  return [...offsetForms, ...wrapped, ...urlSafe].filter((form) => form.length >= ENCODED_MIN);
 }
 
 function inPieces(form: string): string[] {

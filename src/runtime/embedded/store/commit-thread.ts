@@ -106,7 +106,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
 
   // Syncs the write-ahead log, and then sends the replies that were waiting when the sync began.
   function sync(partition: Partition): void {
-    const covered = pendingReplies;
+    const syncedReplies = pendingReplies;
     pendingReplies = [];
     isSyncing = true;
     partition.sync((error) => {
@@ -116,7 +116,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
         partition.close();
         return replyFailed(error);
       }
-      for (const one of covered) one();
+      for (const sendReply of syncedReplies) sendReply();
       if (pendingReplies.length > 0) sync(partition);
     });
   }

@@ -68,7 +68,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
    * Older journal rows are archived in compressed blocks, and the blocks of the same commits form a group. This maps each group
    * that `journal()` has read to the position of its last row, so that `eraseParts` can skip unaffected groups.
    */
-  const ends = new Map<number, Position>();
+  const groupEnds = new Map<number, Position>();
   return {
     cipher: null,
     blobs: fileBlobs(join(dirname(path), 'blobs')),
@@ -77,7 +77,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       for (let cursor: Cursor | null = { ...START, group: 0 }; cursor !== null; await nextTurn()) {
         const after: Cursor = cursor;
         const { rows, next } = withSnapshot(path, (database) => rowsAfter(database, ALL_TIME, after));
-        if (next !== null && next.group > after.group) ends.set(next.group, next);
+        if (next !== null && next.group > after.group) groupEnds.set(next.group, next);
         cursor = next;
         yield rows;
       }
@@ -95,7 +95,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       try {
         database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0');
         decryptReads(database, path);
-        await rewriteJournal(database, parts, ends);
+        await rewriteJournal(database, parts, groupEnds);
       } catch (error) {
         throw storeError(path, error);
       } finally {
@@ -135,11 +135,15 @@ function entriesFrom(
  * Rewrites the journal without `parts`. Recent rows are rewritten before archived blocks. The commit thread moves rows only from
  * recent to archived, so in this order no row is missed.
  */
-async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: ReadonlyMap<number, Position>): Promise<void> {
+async function rewriteJournal(
+  database: DatabaseSync,
+  parts: ErasedParts,
+  groupEnds: ReadonlyMap<number, Position>,
+): Promise<void> {
   // Each item of `parts` is a row's incarnation, sequence and class, followed by the indexes of the parts to erase from that row.
-  const chosen = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
+  const partsByRow = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
   const erase = (row: JournalRow): JournalRow | null => {
-    const positions = chosen.get([row.incarnation, row.sequence, row.class].join());
+    const positions = partsByRow.get([row.incarnation, row.sequence, row.class].join());
     return positions === undefined ? null : withoutParts(row, positions);
   };
   const [updateRow, updateBlock] = [
@@ -156,13 +160,13 @@ async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: 
         row.class,
       );
   });
-  let left = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
+  let remainingCommits = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
   // Visit the groups in order: `first` identifies a group, and kinds 1 and 2 are journal blocks. A group is skipped if no commits
   // remain, or if it is known to contain none of them.
   for (const { first } of database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()) {
-    const [end, before] = [ends.get(Number(first)), left.length];
-    if (end !== undefined) left = left.filter((one) => comparePositions(one, end) > 0);
-    if (before === 0 || (end !== undefined && left.length === before)) continue;
+    const [end, countBefore] = [groupEnds.get(Number(first)), remainingCommits.length];
+    if (end !== undefined) remainingCommits = remainingCommits.filter((one) => comparePositions(one, end) > 0);
+    if (countBefore === 0 || (end !== undefined && remainingCommits.length === countBefore)) continue;
     transaction(database, () => {
       for (const { id } of database.prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?').all(first!)) {
         const { bytes, data } = packJournalBlock(readJournalBlock(database, Number(id)).map((row) => erase(row) ?? row));

@@ -105,19 +105,19 @@ export function dropOldestWindow(database: DatabaseSync): number {
     .prepare('SELECT id, bytes FROM archive WHERE kind = ? AND live > 0 ORDER BY first LIMIT 1')
     .get(WINDOW_BLOCK);
   if (oldest === undefined) return 0;
-  const notes = new Map<number, JournalRow>();
+  const markers = new Map<number, JournalRow>();
   for (const row of readJournalBlock(database, Number(oldest['id']))) {
-    const note = {
+    const marker = {
       ...row,
       sequence: 0,
       class: 1,
       inputs: Buffer.from(JSON.stringify({ droppedTo: row.sequence })),
       writes: Buffer.alloc(0),
     };
-    const isNote = row.sequence === 0 && row.class === 1;
-    if (row.sequence > 0 || !notes.has(row.incarnation)) notes.set(row.incarnation, isNote ? row : note);
+    const isMarker = row.sequence === 0 && row.class === 1;
+    if (row.sequence > 0 || !markers.has(row.incarnation)) markers.set(row.incarnation, isMarker ? row : marker);
   }
-  const { data, bytes } = packJournalBlock([...notes.values()]);
+  const { data, bytes } = packJournalBlock([...markers.values()]);
   database
     .prepare('UPDATE archive SET live = 0, bytes = ?, data = ? WHERE id = ?')
     .run(bytes, encryptForStore(database, data), oldest['id']!);

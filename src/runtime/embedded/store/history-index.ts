@@ -107,15 +107,15 @@ export function dropDeadPairs(database: DatabaseSync, after: number): number | n
   const [update, remove] = ['UPDATE archive_index SET pairs = ?', 'DELETE FROM archive_index'].map((change) =>
     database.prepare(`${change} WHERE rowid = ?`),
   );
-  const live = new Map<number, boolean>();
+  const isLiveByBlock = new Map<number, boolean>();
   for (const { row, pairs } of rows as unknown as readonly { row: number; pairs: Uint8Array }[]) {
-    const kept: number[] = [];
+    const livePairs: number[] = [];
     decode(pairs, (hash, id) => {
-      if (!live.has(id)) live.set(id, lookUp.get(id) !== undefined);
-      if (live.get(id) === true) kept.push(hash, id);
+      if (!isLiveByBlock.has(id)) isLiveByBlock.set(id, lookUp.get(id) !== undefined);
+      if (isLiveByBlock.get(id) === true) livePairs.push(hash, id);
     });
-    if (kept.length === 0) remove!.run(row);
-    else if (kept.length * 4 < pairs.length) update!.run(encode(kept), row);
+    if (livePairs.length === 0) remove!.run(row);
+    else if (livePairs.length * 4 < pairs.length) update!.run(encode(livePairs), row);
   }
   return rows.length === 0 ? null : Number(rows.at(-1)!['row']);
 }

@@ -27,7 +27,7 @@ export class HistoryKeeper {
    * Bytes committed since rows were last archived. It starts at the threshold, because an earlier incarnation may have left rows
    * to archive.
    */
-  #written = ARCHIVE_EVERY_BYTES;
+  #unarchivedBytes = ARCHIVE_EVERY_BYTES;
   /** The uncompressed size of the window's archive blocks. Null until it is needed. */
   #windowBytes: number | null = null;
   /**
@@ -40,7 +40,7 @@ export class HistoryKeeper {
    * True if all recent rows must be archived, however few. That is needed before pruning, which works only on blocks, and before
    * emptying the `result` table.
    */
-  #archivesAll: boolean;
+  #mustArchiveAll: boolean;
   /** Set after a failed step, until enough new data has been committed. */
   #isPaused = false;
 
@@ -50,18 +50,18 @@ export class HistoryKeeper {
     this.#windowBytesMax = windowBytesMax;
     this.#hasResults = hasResults(database);
     this.#pruning = Pruning.unfinished(database, owner);
-    this.#archivesAll = this.#pruning !== null || this.#hasResults;
+    this.#mustArchiveAll = this.#pruning !== null || this.#hasResults;
   }
 
   get isDue(): boolean {
     if (this.#isPaused) return false;
-    return this.#written >= ARCHIVE_EVERY_BYTES || this.#archivesAll || this.#isWindowFull || this.#pruning !== null;
+    return this.#unarchivedBytes >= ARCHIVE_EVERY_BYTES || this.#mustArchiveAll || this.#isWindowFull || this.#pruning !== null;
   }
 
   /** Counts the bytes of a commit. Call it after each commit. */
   wrote(bytes: number): void {
-    this.#written += bytes;
-    if (this.#written >= ARCHIVE_EVERY_BYTES) this.#isPaused = false;
+    this.#unarchivedBytes += bytes;
+    if (this.#unarchivedBytes >= ARCHIVE_EVERY_BYTES) this.#isPaused = false;
   }
 
   /**
@@ -75,26 +75,26 @@ export class HistoryKeeper {
       .prepare('INSERT OR REPLACE INTO pruning VALUES (1, ?, ?, max(?, (SELECT coalesce(max(cutoff), 0) FROM pruning)), 0, 0)')
       .run(index, fromUtf8(body), record.before);
     this.#pruning = Pruning.unfinished(this.#database, this.#owner);
-    this.#archivesAll = true;
+    this.#mustArchiveAll = true;
     this.#isPaused = false;
   }
 
   /** Runs one step. If it fails, for example on a full disk, it is rolled back and retried later. It never stops the host. */
   step(log: Pick<WriteAheadLog, 'wrote' | 'empty'>): void {
-    const before = { archivesAll: this.#archivesAll, hasResults: this.#hasResults, wasPruning: this.#pruning !== null };
+    const before = { archivesAll: this.#mustArchiveAll, hasResults: this.#hasResults, wasPruning: this.#pruning !== null };
     try {
       this.#database.exec('BEGIN IMMEDIATE');
       // `instance` identifies the opening of the store that currently owns the file.
       if (this.#database.prepare('SELECT instance FROM host').get()?.['instance'] !== this.#owner.instance)
         throw new Error('another process has taken the store over');
-      log.wrote(0, this.#work());
+      log.wrote(0, this.#doNextJob());
       this.#database.exec('COMMIT');
     } catch {
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK');
-      this.#archivesAll = before.archivesAll;
+      this.#mustArchiveAll = before.archivesAll;
       this.#hasResults = before.hasResults;
       this.#windowBytes = null;
-      this.#written = 0;
+      this.#unarchivedBytes = 0;
       this.#isPaused = true;
       return;
     }
@@ -113,8 +113,8 @@ export class HistoryKeeper {
   }
 
   /** Does the most urgent piece of work, and returns roughly how many bytes it wrote. */
-  #work(): number {
-    if (this.#written >= ARCHIVE_EVERY_BYTES || this.#archivesAll) return this.#archive();
+  #doNextJob(): number {
+    if (this.#unarchivedBytes >= ARCHIVE_EVERY_BYTES || this.#mustArchiveAll) return this.#archive();
     if (!this.#isWindowFull) return this.#pruning?.step() ?? 0;
     const dropped = dropOldestWindow(this.#database);
     this.#windowBytes = dropped === 0 ? null : this.#windowBytes! - dropped;
@@ -122,14 +122,14 @@ export class HistoryKeeper {
   }
 
   #archive(): number {
-    const { bytes, windowBytes, more } = archiveRows(this.#database, this.#owner, this.#archivesAll ? 0 : BLOCK_BYTES_MIN);
+    const { bytes, windowBytes, more } = archiveRows(this.#database, this.#owner, this.#mustArchiveAll ? 0 : BLOCK_BYTES_MIN);
     if (windowBytes > 0)
       this.#windowBytes = this.#windowBytes === null ? archivedWindowBytes(this.#database) : this.#windowBytes + windowBytes;
-    this.#written = more ? ARCHIVE_EVERY_BYTES : 0;
-    if (!more && this.#archivesAll) {
+    this.#unarchivedBytes = more ? ARCHIVE_EVERY_BYTES : 0;
+    if (!more && this.#mustArchiveAll) {
       if (this.#hasResults) this.#database.exec('DELETE FROM result'); // all results are now inlined in blocks
       this.#hasResults = false;
-      this.#archivesAll = false;
+      this.#mustArchiveAll = false;
     }
     // An estimate of the compressed size.
     return Math.ceil(bytes / 4);

@@ -90,7 +90,7 @@ export function inputsIn(
     };
     // `n` is the input's position in its commit. It identifies a `local` input (an activity's report), which has no id.
     for (const { n, ...input } of parseInputs(row).inputs)
-      if (hasAny(keys, (mentioned) => addInputKeys(input, mentioned)))
+      if (mentionsAnyKey(keys, (mentioned) => addInputKeys(input, mentioned)))
         found.push({
           ...withValues(input, valueOfWrite),
           incarnation: row.incarnation,
@@ -115,7 +115,7 @@ export function sourceJournalRow(input: PlacedInput): JournalRow {
 function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
   for (const row of rows)
-    if (!row.pruned && hasAny(keys, (mentioned) => addEntryKeys(row.headers, row.bodies, mentioned)))
+    if (!row.pruned && mentionsAnyKey(keys, (mentioned) => addEntryKeys(row.headers, row.bodies, mentioned)))
       found.push(...matchingEntries(segmentEntries(row, NO_OWNER), keys));
   return found;
 }
@@ -123,12 +123,12 @@ function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): Ledge
 export function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
   for (const entry of entries)
-    if (hasAny(keys, (mentioned) => addEntryKeys(entry.header, entry.body, mentioned))) found.push(copyEntry(entry));
+    if (mentionsAnyKey(keys, (mentioned) => addEntryKeys(entry.header, entry.body, mentioned))) found.push(copyEntry(entry));
   return found;
 }
 
 /** Whether `collect` adds one of `keys` to the set that it is given. */
-function hasAny(keys: ReadonlySet<string>, collect: (mentioned: Set<string>) => void): boolean {
+function mentionsAnyKey(keys: ReadonlySet<string>, collect: (mentioned: Set<string>) => void): boolean {
   const own = new Set<string>();
   collect(own);
   for (const key of own) if (keys.has(key)) return true;

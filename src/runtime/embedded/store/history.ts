@@ -125,13 +125,13 @@ export function rowsAfter(
   { from, to }: { readonly from: number; readonly to: number },
   cursor: Cursor,
 ): { readonly rows: readonly JournalRow[]; readonly next: Cursor | null } {
-  const next = `
+  const nextGroupSql = `
     SELECT min(first) AS first FROM (
       SELECT * FROM (SELECT first FROM archive WHERE kind = 1 AND first > :group AND last_at >= :from AND first_at <= :to ORDER BY first LIMIT 1)
       UNION ALL
       SELECT * FROM (SELECT first FROM archive WHERE kind = 2 AND first > :group AND last_at >= :from AND first_at <= :to ORDER BY first LIMIT 1)
     )`;
-  const group = hasArchive(database) ? database.prepare(next).get({ group: cursor.group, from, to })!['first'] : null;
+  const group = hasArchive(database) ? database.prepare(nextGroupSql).get({ group: cursor.group, from, to })!['first'] : null;
   const rows: JournalRow[] =
     group === null ? [] : groupRows(database, Number(group)).filter((row) => comparePositions(row, cursor) > 0);
   let bytes = 0;
@@ -158,10 +158,10 @@ export function rowsToCommits(rows: readonly JournalRow[], cipher?: StoreCipher 
     else commits.push([row]);
   }
   // `n` orders the inputs across a commit's rows. `withValues` restores values that an input stores as a reference to a write.
-  return commits.map((parts) => {
-    const writes = parts.flatMap((row) => unpackWrites(row.writes, cipher));
-    const inputs = parts.flatMap((row) => parseInputs(row).inputs).toSorted((a, b) => a.n - b.n);
-    const { incarnation, sequence } = parts[0]!;
+  return commits.map((commitRows) => {
+    const writes = commitRows.flatMap((row) => unpackWrites(row.writes, cipher));
+    const inputs = commitRows.flatMap((row) => parseInputs(row).inputs).toSorted((a, b) => a.n - b.n);
+    const { incarnation, sequence } = commitRows[0]!;
     return { incarnation, sequence, inputs: inputs.map((input) => withValues(input, (index) => writes[index]?.value)), writes };
   });
 }

@@ -61,21 +61,21 @@ export class JournalCheck {
    * The last write of each record since the most recent gap in the history. `at` is the write's position in its commit, and
    * `index` is the ledger index of the commit's digest.
    */
-  readonly #written = new Map<
+  readonly #lastWrites = new Map<
     string,
     { readonly salt: string; readonly leaf: string; readonly at: number; readonly index: number }
   >();
   /** Erased parts whose erasure entry has not been seen yet, each with the ledger index of its commit. */
-  readonly #unexplained = new Map<string, number>();
+  readonly #unexplainedErasures = new Map<string, number>();
   /**
    * The newest commits whose journal row is missing. Older ones need not be kept: if pruning explains these, it explains those
    * too.
    */
-  #missing: Digests[] = [];
+  #missingCommits: Digests[] = [];
   /** The commit whose journal rows are expected next. */
   #current: Digests | null = null;
   /** The commit of the last ledger entry, as `<incarnation>/<sequence>`. */
-  #commit = '';
+  #lastCommitName = '';
   /** True if any commit so far could not be verified, for example because it was pruned. */
   #hasGap = false;
   /** True if entries since the last digest are pruned or have no digest, so that rows without a digest are expected. */
@@ -83,7 +83,7 @@ export class JournalCheck {
   /** True if entries of the last commit have been seen, but not yet its digest. */
   #isAwaitingDigest = false;
   #hasDigests = false;
-  #length = 0;
+  #ledgerLength = 0;
 
   constructor(cipher?: StoreCipher | null) {
     this.#cipher = cipher;
@@ -91,14 +91,14 @@ export class JournalCheck {
 
   /** Processes a ledger entry. Returns true if it contains a commit's digest, so that journal rows are now due. */
   entry({ index, header, body, pruned }: StoredEntry): boolean {
-    this.#length = index + 1;
+    this.#ledgerLength = index + 1;
     const decoded = pruned ? null : decodeLedgerHeader(header);
     const commit = `${decoded?.incarnation}/${decoded?.commit}`;
     if (this.#current !== null) this.#endCommit();
-    if (decoded === null || (commit !== this.#commit && this.#isAwaitingDigest)) this.#markGap();
+    if (decoded === null || (commit !== this.#lastCommitName && this.#isAwaitingDigest)) this.#markGap();
     // Commit 0 is not a real commit: its entry only declares a new signing key.
     if (decoded === null || decoded.commit === 0) return false;
-    [this.#commit, this.#isAwaitingDigest] = [commit, true];
+    [this.#lastCommitName, this.#isAwaitingDigest] = [commit, true];
     // Reads an `erasure` entry, which explains why old commits are missing (a pruning) or why certain parts are.
     if (decoded.kind === 'erasure' && body !== null) this.#applyErasure(body, index);
     // A digest entry has the kind `checkpoint`, and names itself as its cause.
@@ -127,7 +127,7 @@ export class JournalCheck {
     const digests = this.#current;
     if (digests === null || comparePositions(row, digests) !== 0) {
       if (!this.#isAfterGap)
-        this.#report(digests?.index ?? this.#length, `${commitName(row)} is in the journal, but not in the ledger`);
+        this.#report(digests?.index ?? this.#ledgerLength, `${commitName(row)} is in the journal, but not in the ledger`);
       return;
     }
     if (row.class === 0) digests.hasRow = true;
@@ -144,26 +144,26 @@ export class JournalCheck {
       if (part.content !== null) this.#applyPart(part, digests.index);
       else {
         this.#counts.erasedParts += 1;
-        this.#unexplained.set([row.incarnation, row.sequence, row.class, position].join(), digests.index);
+        this.#unexplainedErasures.set([row.incarnation, row.sequence, row.class, position].join(), digests.index);
       }
   }
 
   /** Checks a current record against its last journaled write. The caller must have decrypted the value. */
   record(record: StoredWrite): void {
     const name = recordName(record);
-    const written = this.#written.get(name);
-    this.#written.delete(name);
+    const written = this.#lastWrites.get(name);
+    this.#lastWrites.delete(name);
     if (written === undefined && (this.#hasGap || !this.#hasDigests)) this.#counts.uncoveredRecords += 1;
-    else if (written === undefined) this.#report(this.#length, `the record ${name} was added: no commit has written it`);
+    else if (written === undefined) this.#report(this.#ledgerLength, `the record ${name} was added: no commit has written it`);
     else if (hashPart(written.salt, writeText(record, written.at)) === written.leaf) this.#counts.records += 1;
     else this.#report(written.index, `the record ${name} differs from what was committed`);
   }
 
   finish(): JournalVerdict {
-    for (const [name, { index }] of this.#written) this.#report(index, `the record ${name} was deleted without a commit`);
-    for (const one of this.#missing)
+    for (const [name, { index }] of this.#lastWrites) this.#report(index, `the record ${name} was deleted without a commit`);
+    for (const one of this.#missingCommits)
       if (one.time >= this.#counts.prunedBefore) this.#report(one.index, `${commitName(one)} was deleted from the journal`);
-    for (const index of new Set(this.#unexplained.values()))
+    for (const index of new Set(this.#unexplainedErasures.values()))
       this.#report(index, 'an input or write of its commit is missing, and no entry records an erasure');
     return this.#counts;
   }
@@ -171,8 +171,8 @@ export class JournalCheck {
   #applyPart({ content, salt, leaf }: Part, index: number): void {
     if (content === null || !('write' in content)) return;
     const { write } = content;
-    if (write.value === null) return void this.#written.delete(recordName(write));
-    this.#written.set(recordName(write), { salt, leaf, at: content.index, index });
+    if (write.value === null) return void this.#lastWrites.delete(recordName(write));
+    this.#lastWrites.set(recordName(write), { salt, leaf, at: content.index, index });
     for (const blob of recordBlobRefs(write.value)) this.blobs.set(blob.sha256, { ...blob, index });
   }
 
@@ -182,17 +182,17 @@ export class JournalCheck {
     this.#current = null;
     this.#isAfterGap = false;
     if (digests.hasRow === true) return;
-    this.#written.clear();
+    this.#lastWrites.clear();
     this.#hasGap = true;
-    if (this.#missing.push(digests) > 2 * FINDINGS_MAX)
-      this.#missing = this.#missing.toSorted((a, b) => a.time - b.time).slice(-FINDINGS_MAX);
+    if (this.#missingCommits.push(digests) > 2 * FINDINGS_MAX)
+      this.#missingCommits = this.#missingCommits.toSorted((a, b) => a.time - b.time).slice(-FINDINGS_MAX);
   }
 
   /**
    * Notes a gap in the history. Earlier writes may have been overwritten in it, so they no longer prove anything about records.
    */
   #markGap(): void {
-    if (this.#written.size > 0) this.#written.clear();
+    if (this.#lastWrites.size > 0) this.#lastWrites.clear();
     [this.#hasGap, this.#isAfterGap, this.#isAwaitingDigest] = [true, true, false];
   }
 
@@ -200,7 +200,7 @@ export class JournalCheck {
     this.#counts.prunedBefore = Math.max(this.#counts.prunedBefore, parsePruneRecord(body, index)?.before ?? 0);
     const { parts } = parseBody(body);
     for (const row of Array.isArray(parts) ? (parts as ErasedParts) : [])
-      for (const position of row.slice(3)) this.#unexplained.delete([...row.slice(0, 3), position].join());
+      for (const position of row.slice(3)) this.#unexplainedErasures.delete([...row.slice(0, 3), position].join());
   }
 
   #report(index: number, detail: string): void {

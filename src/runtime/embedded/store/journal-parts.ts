@@ -104,12 +104,12 @@ export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part
  */
 export function withoutParts(row: JournalRow, positions: readonly number[], cipher?: StoreCipher | null): JournalRow {
   const { seed: _, ...fields } = parseInputs(row);
-  const chosen = new Set(positions);
+  const erasedPositions = new Set(positions);
   const writes = [...unpackWrites(row.writes)];
   const inputs: { readonly input: JournalInput; readonly list: List[number][] | null }[] = [];
   const [salts, erased]: [string[], [number, string][]] = [[], []];
   for (const [position, { content, salt, leaf }] of journalParts(row, cipher).entries()) {
-    if (content === null || (chosen.has(position) && !('input' in content && content.hasList))) {
+    if (content === null || (erasedPositions.has(position) && !('input' in content && content.hasList))) {
       erased.push([position, leaf]);
       if (content !== null && 'write' in content) writes[content.index] = ERASED_WRITE;
       continue;
@@ -118,8 +118,12 @@ export function withoutParts(row: JournalRow, positions: readonly number[], ciph
     if ('input' in content) inputs.push({ input: content.input, list: content.hasList ? [] : null });
     else if ('element' in content) inputs.at(-1)!.list!.push(content.element);
   }
-  const kept = inputs.map(({ input, list }) => (list === null ? input : withList(input, list)));
-  return { ...row, inputs: Buffer.from(JSON.stringify({ ...fields, inputs: kept, salts, erased })), writes: packWrites(writes) };
+  const remainingInputs = inputs.map(({ input, list }) => (list === null ? input : withList(input, list)));
+  return {
+    ...row,
+    inputs: Buffer.from(JSON.stringify({ ...fields, inputs: remainingInputs, salts, erased })),
+    writes: packWrites(writes),
+  };
 }
 
 export function hashPart(salt: string, text: string): string {
@@ -167,9 +171,12 @@ function embeddedList({ input }: JournalInput): { readonly name: string; readonl
 }
 
 /** Returns the input with its embedded list replaced by `elements`. */
-function withList(one: JournalInput, elements: List): JournalInput {
-  const { input } = one;
-  const list = { [embeddedList(one)!.name]: elements };
-  if (input.kind !== 'message') return { ...one, input: { ...input, ...list } };
-  return { ...one, input: { ...input, envelope: { ...input.envelope, data: { ...(input.envelope.data as object), ...list } } } };
+function withList(journaled: JournalInput, elements: List): JournalInput {
+  const { input } = journaled;
+  const list = { [embeddedList(journaled)!.name]: elements };
+  if (input.kind !== 'message') return { ...journaled, input: { ...input, ...list } };
+  return {
+    ...journaled,
+    input: { ...input, envelope: { ...input.envelope, data: { ...(input.envelope.data as object), ...list } } },
+  };
 }

@@ -12,21 +12,21 @@ interface JournaledRequest extends LocalRequest {
 
 /** Returns the inputs with each value that also appears in `writes` replaced by a reference. */
 export function withValueReferences<T extends JournalInput>(inputs: readonly T[], writes: readonly RecordWrite[]): readonly T[] {
-  let next = 0; // records are written in the order of their requests
-  const referring = (request: JournaledRequest): JournaledRequest => {
+  let nextWrite = 0; // records are written in the order of their requests
+  const withReference = (request: JournaledRequest): JournaledRequest => {
     if (typeof request.value !== 'string') return request;
     // Records are canonical JSON with sorted keys. A match at the very end can only be the record's own `value` field.
     const ending = `,"value":${JSON.stringify(request.value)}}`;
-    for (let index = next; index < writes.length; index++) {
+    for (let index = nextWrite; index < writes.length; index++) {
       const { key, value } = writes[index]!;
       if (value === null || !key.startsWith(request.key) || !value.endsWith(ending)) continue;
-      next = index + 1;
+      nextWrite = index + 1;
       const { value: _value, ...others } = request;
       return { valueIn: index, ...others };
     }
     return request;
   };
-  return inputs.map((one) => mapRequests(one, referring));
+  return inputs.map((journaled) => mapRequests(journaled, withReference));
 }
 
 /** Reverses `withValueReferences`. A dangling reference is left in place, and a replay reports the difference. */
@@ -42,6 +42,8 @@ export function withValues<T extends JournalInput>(input: T, valueOfWrite: (inde
   });
 }
 
-function mapRequests<T extends JournalInput>(one: T, map: (request: JournaledRequest) => JournaledRequest): T {
-  return one.input.kind === 'local' ? { ...one, input: { kind: 'local', requests: one.input.requests.map(map) } } : one;
+function mapRequests<T extends JournalInput>(journaled: T, map: (request: JournaledRequest) => JournaledRequest): T {
+  return journaled.input.kind === 'local'
+    ? { ...journaled, input: { kind: 'local', requests: journaled.input.requests.map(map) } }
+    : journaled;
 }

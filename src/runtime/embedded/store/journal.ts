@@ -59,7 +59,7 @@ export class PendingInputs {
   #window: Inputs['inputs'][number][] = [];
   /** The number of inputs that were not journaled, by message type or kind of input. */
   #skipped: Record<string, number> = {};
-  #n = 0;
+  #inputCount = 0;
 
   add(input: JournalInput, keep: JournalClass): void {
     const payload = input.input;
@@ -68,7 +68,7 @@ export class PendingInputs {
       this.#skipped[name] = (this.#skipped[name] ?? 0) + 1;
       return;
     }
-    (keep === 'full' ? this.#full : this.#window).push({ n: (this.#n += 1), ...input });
+    (keep === 'full' ? this.#full : this.#window).push({ n: (this.#inputCount += 1), ...input });
   }
 
   /**
@@ -114,7 +114,7 @@ export class PendingInputs {
     this.#full = [];
     this.#window = [];
     this.#skipped = {};
-    this.#n = 0;
+    this.#inputCount = 0;
   }
 }
 
@@ -152,17 +152,17 @@ export function readJournal(path: string): readonly JournaledIncarnation[] {
   );
 }
 
-/** Groups ordered rows by incarnation. `pruned` is the time before which history was pruned, or 0. */
-export function groupByIncarnation(rows: Iterable<JournalRow>, pruned: number): readonly JournaledIncarnation[] {
-  const lives = new Map<number, IncarnationJournal>();
+/** Groups ordered rows by incarnation. `prunedBeforeTime` is the time before which history was pruned, or 0. */
+export function groupByIncarnation(rows: Iterable<JournalRow>, prunedBeforeTime: number): readonly JournaledIncarnation[] {
+  const journals = new Map<number, IncarnationJournal>();
   for (const row of rows) {
-    let life = lives.get(row.incarnation);
-    if (life === undefined) lives.set(row.incarnation, (life = new IncarnationJournal(row.incarnation)));
-    life.take(row);
+    let journal = journals.get(row.incarnation);
+    if (journal === undefined) journals.set(row.incarnation, (journal = new IncarnationJournal(row.incarnation)));
+    journal.take(row);
   }
-  const read: JournaledIncarnation[] = [];
-  for (const life of lives.values()) read.push(life.read(read.at(-1), pruned));
-  return read;
+  const incarnations: JournaledIncarnation[] = [];
+  for (const journal of journals.values()) incarnations.push(journal.read(incarnations.at(-1), prunedBeforeTime));
+  return incarnations;
 }
 
 /** Collects the journal rows of one incarnation, and assembles them into its initial records, commits and gaps. */
@@ -194,7 +194,7 @@ class IncarnationJournal {
     commit.writes = commit.writes.concat(writes);
   }
 
-  read(previous: JournaledIncarnation | undefined, pruned: number): JournaledIncarnation {
+  read(previous: JournaledIncarnation | undefined, prunedBeforeTime: number): JournaledIncarnation {
     const commits: readonly JournaledCommit[] = this.#commits.map(({ sequence, inputs, writes }) => ({
       sequence,
       inputs: inputs
@@ -215,7 +215,8 @@ class IncarnationJournal {
       const before = commits[i - 1]?.sequence ?? 0;
       if (sequence !== before + 1) gaps.push(`commits ${before + 1} to ${sequence - 1} are missing`);
     }
-    if (pruned > 0 && gaps.length > 0) gaps.unshift(`history before ${new Date(pruned).toISOString()} was pruned`);
+    if (prunedBeforeTime > 0 && gaps.length > 0)
+      gaps.unshift(`history before ${new Date(prunedBeforeTime).toISOString()} was pruned`);
     return { incarnation: this.#incarnation, records, commits, gaps: [...gaps, ...this.#gaps] };
   }
 }
@@ -225,14 +226,15 @@ class IncarnationJournal {
  * journal has all of its commits up to `sequence`.
  */
 function recordsLeftBy(
-  life: JournaledIncarnation | undefined,
+  journal: JournaledIncarnation | undefined,
   [incarnation, sequence]: NonNullable<Opening['follows']>,
 ): readonly StoredWrite[] | null {
-  if (life === undefined || life.records === null) return null;
-  const isSame = life.incarnation === incarnation || incarnation >= RESTORED_INCARNATION_MIN;
-  if (!isSame || life.commits.length !== sequence || (life.commits.at(-1)?.sequence ?? 0) !== sequence) return null;
-  const state = new Map(life.records.map((record) => [recordPath(record), record]));
-  for (const { writes } of life.commits)
+  if (journal === undefined || journal.records === null) return null;
+  const isExpectedIncarnation = journal.incarnation === incarnation || incarnation >= RESTORED_INCARNATION_MIN;
+  if (!isExpectedIncarnation || journal.commits.length !== sequence || (journal.commits.at(-1)?.sequence ?? 0) !== sequence)
+    return null;
+  const state = new Map(journal.records.map((record) => [recordPath(record), record]));
+  for (const { writes } of journal.commits)
     for (const write of writes) {
       if (write.value === null) state.delete(recordPath(write));
       else state.set(recordPath(write), write as StoredWrite);

@@ -184,16 +184,16 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
   const seen = options.witness === undefined ? null : readWitness(options.witness);
   return withSnapshot(path, (database) => {
     const check = new EntryCheck();
-    const { find } = check;
+    const { find: report } = check;
     const owner = database.prepare('SELECT * FROM host').get() as unknown as
       | (HostRow & { ledger_chain?: Uint8Array })
       | undefined;
-    const notes = new CheckpointNotesCheck(database, path, owner, { ...options, seen }, find);
-    const checkpoints = new CheckpointCheck(notes.due, find);
-    const onDamage = ({ message }: Error): void => find(check.length, 'changed', message);
+    const notes = new CheckpointNotesCheck(database, path, owner, { ...options, seen }, report);
+    const checkpoints = new CheckpointCheck(notes.due, report);
+    const onDamage = ({ message }: Error): void => report(check.length, 'changed', message);
     for (const row of storedEntries(database, readStoreLayout(database, path), { onDamage })) {
       if (row.realm !== owner?.realm || row.host !== owner.host) {
-        find(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
+        report(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
         continue;
       }
       check.next(row);
@@ -230,12 +230,12 @@ function checkJournal(database: DatabaseSync, path: string): JournalCheck {
   const rows = journalRows(database);
   try {
     let row = rows.next();
-    const takeDue = (): void => {
+    const checkDueRows = (): void => {
       for (; row.done !== true && check.isDue(row.value); row = rows.next()) check.row(row.value);
     };
-    for (const entry of storedEntries(database, LAYOUT, { onDamage: () => {} })) if (check.entry(entry)) takeDue();
+    for (const entry of storedEntries(database, LAYOUT, { onDamage: () => {} })) if (check.entry(entry)) checkDueRows();
     check.endLedger();
-    takeDue();
+    checkDueRows();
   } catch (error) {
     if (!(error instanceof DamagedBlockError)) throw error;
     const damaged = new JournalCheck();
@@ -290,19 +290,19 @@ class TreeCheck {
   #chain: Uint8Array = LEDGER_CHAIN_START;
   #nodesMatch = true;
 
-  constructor(find: ReportFinding) {
-    this.#report = find;
+  constructor(report: ReportFinding) {
+    this.#report = report;
   }
 
-  next({ index, leaf, nodes, chain }: StoredEntry, sound: boolean): void {
+  next({ index, leaf, nodes, chain }: StoredEntry, isEntryIntact: boolean): void {
     const completed = this.range.append(leaf);
     if (chain === null && this.#nodesMatch && !equalBytes(concat(...completed), nodes)) {
       this.#nodesMatch = false;
-      if (sound)
+      if (isEntryIntact)
         this.#report(index, 'changed', 'its Merkle nodes do not match its leaves: this entry or an earlier one was replaced');
     }
     if (chain === null) return;
-    if (sound && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain))
+    if (isEntryIntact && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain))
       this.#report(index, 'changed', 'does not continue the hash chain: this entry or the previous one was replaced');
     this.#chain = chain;
   }
@@ -330,10 +330,10 @@ class CheckpointNotesCheck {
     path: string,
     owner: HostRow | undefined,
     options: VerifyOptions & { readonly seen: WitnessReading | null },
-    find: ReportFinding,
+    report: ReportFinding,
   ) {
     const { keys, against, witness, name, seen } = options;
-    this.#report = find;
+    this.#report = report;
     this.#layout = readStoreLayout(database, path);
     this.#origin = owner === undefined ? null : ledgerOrigin(owner.realm, owner.host);
     this.#keys = readKeys(keys ?? readPublicKeyFile(path));
@@ -349,9 +349,10 @@ class CheckpointNotesCheck {
   }
 
   /** Picks this ledger's checkpoint from the saved ones, which may cover a whole fleet. */
-  #addSavedCheckpoint(kept: readonly string[]): void {
-    const own = kept.find((note) => note.startsWith(`${this.#origin}\n`)) ?? (kept.length > 1 ? null : (kept[0] ?? ''));
-    if (own !== null) this.#addCheckpoint(own, 'the saved checkpoint', null);
+  #addSavedCheckpoint(savedNotes: readonly string[]): void {
+    const ownNote =
+      savedNotes.find((note) => note.startsWith(`${this.#origin}\n`)) ?? (savedNotes.length > 1 ? null : (savedNotes[0] ?? ''));
+    if (ownNote !== null) this.#addCheckpoint(ownNote, 'the saved checkpoint', null);
     else this.#report(0, 'unnamed', 'the saved checkpoint does not cover this ledger');
   }
 
@@ -424,10 +425,10 @@ class ErasureCheck {
     else if (header[1] === LEDGER_KINDS.erasure) for (const one of erasedIndexes(body, index)) this.#erasedBy.set(one, index);
   }
 
-  finish(find: ReportFinding): Pick<LedgerVerdict, 'erased' | 'erasures'> {
+  finish(report: ReportFinding): Pick<LedgerVerdict, 'erased' | 'erasures'> {
     const erased = this.#missing.filter((index) => this.#erasedBy.has(index));
     for (const index of this.#missing)
-      if (!this.#erasedBy.has(index)) find(index, 'dropped', 'its body is missing, and no entry records an erasure');
+      if (!this.#erasedBy.has(index)) report(index, 'dropped', 'its body is missing, and no entry records an erasure');
     const erasures = erased
       .slice(0, FINDINGS_MAX)
       .map((index) => `entry ${index}: body erased by entry ${this.#erasedBy.get(index)}`);
@@ -448,11 +449,11 @@ class PruningCheck {
       this.#recorded.push(...(parsePruneRecord(body, index)?.pruned ?? []));
   }
 
-  finish(find: ReportFinding): number {
+  finish(report: ReportFinding): number {
     const recorded = new Ranges(this.#recorded);
     for (const [from, to] of this.#missing) {
       const index = recorded.firstOutside(from);
-      if (index < to) find(index, 'dropped', 'only its hash is left, and no entry records that it was pruned');
+      if (index < to) report(index, 'dropped', 'only its hash is left, and no entry records that it was pruned');
     }
     return this.#missing.reduce((sum, [from, to]) => sum + to - from, 0);
   }
@@ -465,8 +466,8 @@ class OrderCheck {
   #commit = 0;
   length = 0;
 
-  constructor(find: ReportFinding) {
-    this.#report = find;
+  constructor(report: ReportFinding) {
+    this.#report = report;
   }
 
   next({ index, header }: StoredEntry): void {
@@ -476,8 +477,8 @@ class OrderCheck {
     this.length = index + 1;
     if (header.length !== LEDGER_HEADER_BYTES) return;
     const view = asDataView(header);
-    const named = Number(view.getBigUint64(8));
-    if (named !== index) this.#report(index, 'reordered', `was written as entry ${named}`);
+    const headerIndex = Number(view.getBigUint64(8));
+    if (headerIndex !== index) this.#report(index, 'reordered', `was written as entry ${headerIndex}`);
     const incarnation = view.getUint32(32);
     const commit = Number(view.getBigUint64(24));
     if (incarnation < this.#incarnation || (incarnation === this.#incarnation && commit < this.#commit)) {

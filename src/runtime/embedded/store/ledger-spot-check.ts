@@ -21,21 +21,21 @@ export function checkEntries(database: DatabaseSync, path: string, indexes: read
   if (readStoreLayout(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
   const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
   const newest = latestCheckpointCovering(database, owner, 0);
-  const opened = newest === null ? null : openNote(newest.note, readKeys(readPublicKeyFile(path)), verifySignature, sha256);
-  if (opened?.ok === false) return [`the checkpoint at ${newest!.size}: ${opened.detail}`];
+  const verifiedNote = newest === null ? null : openNote(newest.note, readKeys(readPublicKeyFile(path)), verifySignature, sha256);
+  if (verifiedNote?.ok === false) return [`the checkpoint at ${newest!.size}: ${verifiedNote.detail}`];
   // `Segments` reads the stored ledger. Its `place` returns an entry's leaf and Merkle nodes, which exist even after pruning.
   const segments = new Segments(database, owner);
   const nodes = ledgerNodes((index) => segments.place(index) ?? { leaf: new Uint8Array(32), nodes: new Uint8Array(0) });
-  let read: readonly LedgerEntry[] = [];
+  let loadedEntries: readonly LedgerEntry[] = [];
   const checkEntry = (index: number): string | null => {
-    if (!read.some((one) => one.index === index)) read = segments.entries(index, SEGMENT_ENTRIES_MAX);
-    const entry = read.find((one) => one.index === index);
+    if (!loadedEntries.some((one) => one.index === index)) loadedEntries = segments.entries(index, SEGMENT_ENTRIES_MAX);
+    const entry = loadedEntries.find((one) => one.index === index);
     // If its hash remains, it was pruned meanwhile.
     if (entry === undefined) return segments.place(index) === null ? 'is missing' : null;
     const defect = findEntryDefect({ ...entry, realm: owner.realm, host: owner.host, misfit: null });
     if (defect !== null) return defect;
-    const isSigned = opened !== null && index < opened.checkpoint.size;
-    const { size, root } = isSigned ? opened.checkpoint : { size: owner.ledger_length, root: owner.ledger_root };
+    const isSigned = verifiedNote !== null && index < verifiedNote.checkpoint.size;
+    const { size, root } = isSigned ? verifiedNote.checkpoint : { size: owner.ledger_length, root: owner.ledger_root };
     try {
       if (checkInclusion({ index, size, root, leaf: entry.leaf, path: inclusionPath(index, size, nodes, sha256) }, sha256).ok)
         return null;

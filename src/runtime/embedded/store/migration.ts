@@ -36,11 +36,11 @@ export function migrateLedger(
   const range = new MerkleRange(sha256);
   const segment = new SegmentWriter(database, owner, { ...log, range });
   let chain = LEDGER_CHAIN_START;
-  for (const { realm, host, index, header, bodyHash, body, leaf, chain: written } of storedEntries(database, 1)) {
+  for (const { realm, host, index, header, bodyHash, body, leaf, chain: storedChain } of storedEntries(database, 1)) {
     chain = ledgerChain(chain, leaf, sha256);
     const isNext = realm === owner.realm && host === owner.host && index === segment.length;
-    const isWhole = equalBytes(chain, written!) && equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf);
-    if (!isNext || !isWhole) throw tamperedLedgerError(path, segment.length);
+    const isIntact = equalBytes(chain, storedChain!) && equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf);
+    if (!isNext || !isIntact) throw tamperedLedgerError(path, segment.length);
     segment.append(header, body ?? { erased: bodyHash });
   }
   segment.flush();

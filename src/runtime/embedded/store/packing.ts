@@ -77,15 +77,15 @@ export class Packet {
     let at = this.#at;
     at = bytes.writeUInt32LE(commit.writes.length, at);
     at = bytes.writeUInt32LE(commit.entries.length, at);
-    let lengths = at;
+    let lengthsOffset = at;
     at += 8;
     for (const text of [journal.full, journal.window]) {
       const length = text === null ? NONE : bytes.write(text, at);
       if (text !== null) at += length;
-      lengths = bytes.writeUInt32LE(length, lengths);
+      lengthsOffset = bytes.writeUInt32LE(length, lengthsOffset);
     }
     for (const write of commit.writes) {
-      lengths = bytes.writeUInt32LE(write.version, at);
+      lengthsOffset = bytes.writeUInt32LE(write.version, at);
       at += WRITE_BYTES;
       const room = writeName(bytes, write.room, at);
       const table = writeName(bytes, write.table, at + room);
@@ -93,10 +93,10 @@ export class Packet {
       at += room + table + key;
       const value = write.value === null ? DELETE : bytes.write(write.value, at);
       if (value !== DELETE) at += value;
-      bytes.writeUInt32LE(room, lengths);
-      bytes.writeUInt32LE(table, lengths + 4);
-      bytes.writeUInt32LE(key, lengths + 8);
-      bytes.writeUInt32LE(value, lengths + 12);
+      bytes.writeUInt32LE(room, lengthsOffset);
+      bytes.writeUInt32LE(table, lengthsOffset + 4);
+      bytes.writeUInt32LE(key, lengthsOffset + 8);
+      bytes.writeUInt32LE(value, lengthsOffset + 12);
     }
     this.#at = this.#addEntries(commit, at);
   }

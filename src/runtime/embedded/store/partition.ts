@@ -45,13 +45,13 @@ export class Partition {
   readonly #database: DatabaseSync;
   readonly #statements: ReturnType<typeof prepare>;
   readonly #reader: RecordReader;
-  /** Reads the ledger, which is stored in segments (rows of consecutive entries). `#segment` appends to it. */
+  /** Reads the ledger, which is stored in segments (rows of consecutive entries). `#segmentWriter` appends to it. */
   readonly #segments: Segments;
-  readonly #segment: SegmentWriter;
+  readonly #segmentWriter: SegmentWriter;
   readonly #signer: NoteSigner;
   /** The ledger's size and Merkle root, with the state needed to append to the tree. */
   readonly #range: MerkleRange;
-  readonly #log: WriteAheadLog;
+  readonly #writeAheadLog: WriteAheadLog;
   /** Compresses and prunes old ledger and journal rows. */
   readonly #history: HistoryKeeper;
   readonly incarnation: number;
@@ -89,7 +89,7 @@ export class Partition {
       this.incarnation = row.incarnation + 1;
       this.#signer = signerBeside(data.path, ledgerOrigin(data.realm, data.host));
       this.#range = this.#restoreMerkleRange(row);
-      this.#segment = new SegmentWriter(database, data, {
+      this.#segmentWriter = new SegmentWriter(database, data, {
         range: this.#range,
         every: CHECKPOINT_EVERY,
         reached: (range) => this.#sign(range.size, range.root()),
@@ -103,7 +103,7 @@ export class Partition {
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
       this.#history = new HistoryKeeper(database, data);
       database.exec('COMMIT');
-      this.#log = new WriteAheadLog(database, data.path);
+      this.#writeAheadLog = new WriteAheadLog(database, data.path);
     } catch (error) {
       const known = storeError(data.path, error);
       database?.close(); // rolls back the transaction
@@ -170,12 +170,12 @@ export class Partition {
           'keep the file as evidence and verify it; start a new run',
       );
     if (length !== row.ledger_length) throw corruptLedgerError();
-    const place = (index: number): LedgerProofData => {
+    const readProofData = (index: number): LedgerProofData => {
       const found = this.#segments.place(index);
       if (found === null || found.leaf.length === 0) throw corruptLedgerError();
       return found;
     };
-    const range = new MerkleRange(sha256, length, merklePeaks(length, ledgerNodes(place)));
+    const range = new MerkleRange(sha256, length, merklePeaks(length, ledgerNodes(readProofData)));
     if (!equalBytes(range.root(), row.ledger_root)) throw corruptLedgerError();
     return range;
   }
@@ -188,8 +188,8 @@ export class Partition {
     // The entry's id ends in the highest counter value, which the ids that a host generates never reach.
     ids.write(`${host}${this.incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}`, 'hex');
     const fact = { kind: LEDGER_KINDS.membership, time: Date.now(), ids, index: this.#range.size, commit: 0 };
-    this.#segment.append(ledgerWriter(this.#data, this.incarnation).write(fact, body.length), body);
-    this.#segment.flush();
+    this.#segmentWriter.append(ledgerWriter(this.#data, this.incarnation).write(fact, body.length), body);
+    this.#segmentWriter.flush();
     this.#database
       .prepare('UPDATE host SET ledger_length = ?, ledger_root = ? WHERE realm = ? AND host = ?')
       .run(this.#range.size, this.#range.root(), realm, host);
@@ -214,7 +214,7 @@ export class Partition {
 
   /** Calls back when every commit so far is durable. */
   sync(done: (error: Error | null) => void): void {
-    this.#log.sync(done);
+    this.#writeAheadLog.sync(done);
   }
 
   /**
@@ -262,13 +262,13 @@ export class Partition {
           );
         },
       });
-      this.#segment.flush();
+      this.#segmentWriter.flush();
       const { size } = this.#range;
       // This updates the host row only if it still names this opening as the owner.
       const { changes } = advance.run(last, Date.now(), size, this.#range.root(), realm, host, this.incarnation, instance);
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
       end.run();
-      this.#log.wrote(records, length);
+      this.#writeAheadLog.wrote(records, length);
       this.#history.wrote(length);
     } catch (error) {
       this.#failed = true;
@@ -284,14 +284,14 @@ export class Partition {
 
   /** Runs one short transaction that compresses or prunes history. Call it between commits. */
   maintainHistory(): void {
-    this.#history.step(this.#log);
+    this.#history.step(this.#writeAheadLog);
   }
 
   /** Appends ledger entries and applies any erasures among them. Runs inside a transaction. */
   #append(entries: EntryBlock): void {
-    const first = this.#segment.length;
+    const first = this.#segmentWriter.length;
     const { count, headers } = entries;
-    this.#segment.appendAll(entries);
+    this.#segmentWriter.appendAll(entries);
     for (let i = 0; i < count; i++) {
       if (readLedgerKind(headers, i * LEDGER_HEADER_BYTES) !== LEDGER_KINDS.erasure) continue;
       const body = entryBody(entries, i);
@@ -302,7 +302,7 @@ export class Partition {
 
   /** Erases entry bodies by overwriting them, inside a transaction. SQLite's write-ahead log keeps a copy until it is emptied. */
   #erase(indexes: readonly number[]): void {
-    this.#segment.flush();
+    this.#segmentWriter.flush();
     this.#database.exec('PRAGMA secure_delete = ON');
     this.#segments.erase(indexes);
     if (!this.#data.erases) this.#database.exec('PRAGMA secure_delete = OFF');
@@ -326,7 +326,7 @@ export class Partition {
     const { size } = this.#range;
     if (witness === null || this.#failed || size === this.#witnessed.size) return;
     try {
-      this.#log.syncNow(); // the witness must not see entries that a power failure could lose
+      this.#writeAheadLog.syncNow(); // the witness must not see entries that a power failure could lose
       this.#witness ??= new WitnessFile(witness.path);
       const nodes = ledgerNodes((index) => this.#segments.place(index)!);
       const prove = (before: number) => ({ before, path: consistencyPath(before, size, nodes, sha256) });
@@ -360,7 +360,7 @@ export class Partition {
 
   /** Merges the write-ahead log into the database file and truncates it. Until then, the log still contains deleted data. */
   truncateWal(): readonly [] {
-    this.#log.empty();
+    this.#writeAheadLog.empty();
     return [];
   }
 
@@ -389,7 +389,7 @@ export class Partition {
       // A full or damaged disk, or a long-running reader. The next opening still sees that this process is gone.
     }
     this.#witness?.close();
-    this.#log.close();
+    this.#writeAheadLog.close();
   }
 }
 

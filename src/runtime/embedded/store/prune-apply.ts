@@ -34,7 +34,7 @@ export class Pruning {
   readonly #database: DatabaseSync;
   readonly #owner: Owner;
   /** The cutoff time for journal rows. */
-  readonly #before: number;
+  readonly #cutoff: number;
   /** The indexes of the ledger entries to prune. */
   readonly #ranges: Ranges;
   /** The ids of unfinished messages and dead letters, whose journal rows are kept. Null until they are needed. */
@@ -51,7 +51,7 @@ export class Pruning {
   private constructor(database: DatabaseSync, owner: Owner, { before, pruned }: PruneRecord) {
     this.#database = database;
     this.#owner = owner;
-    this.#before = before;
+    this.#cutoff = before;
     this.#ranges = new Ranges(pruned);
   }
 
@@ -67,7 +67,7 @@ export class Pruning {
         'SELECT id, kind, first_at, live FROM archive WHERE id > (SELECT block FROM pruning) AND first_at < ? ' +
           'AND (live > 0 OR kind > 0) ORDER BY id LIMIT 1',
       )
-      .get(this.#before) as unknown as BlockMetadata | undefined;
+      .get(this.#cutoff) as unknown as BlockMetadata | undefined;
     if (block !== undefined) {
       database.prepare('UPDATE pruning SET block = ?').run(block.id);
       try {
@@ -89,15 +89,15 @@ export class Pruning {
    * version 4 cannot shrink, and only reuses its free pages.
    */
   #shrink(): boolean {
-    const free = (): number => Number(this.#database.prepare('PRAGMA freelist_count').get()!['freelist_count']);
-    const before = free();
+    const freePages = (): number => Number(this.#database.prepare('PRAGMA freelist_count').get()!['freelist_count']);
+    const before = freePages();
     this.#database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`);
-    return before - free() >= VACUUM_PAGES;
+    return before - freePages() >= VACUUM_PAGES;
   }
 
   #pruneJournal({ id, first_at: since, live }: BlockMetadata): number {
     this.#openKeys ??= openKeys(this.#database, this.#owner);
-    const { kept, removed } = keptRows(readJournalBlock(this.#database, id), since, this.#before, this.#openKeys);
+    const { kept, removed } = keptRows(readJournalBlock(this.#database, id), since, this.#cutoff, this.#openKeys);
     if (kept.length === 0) this.#database.prepare('DELETE FROM archive WHERE id = ?').run(id);
     else if (removed > 0) return this.#replace(id, Math.min(live, kept.length), packJournalBlock(kept));
     return 0;
@@ -106,14 +106,14 @@ export class Pruning {
   /**
    * Rewrites a ledger block, whose rows each contain consecutive entries. Adjacent pruned rows are joined into one row of hashes.
    */
-  #pruneLedger({ id, live: before }: BlockMetadata): number {
+  #pruneLedger({ id, live: liveBefore }: BlockMetadata): number {
     const rows: SegmentRow[] = [];
     let prunedRun: SegmentRow[] = [];
     const endRun = (): void => {
       if (prunedRun.length > 0) rows.push(prunedRow(prunedRun));
       prunedRun = [];
     };
-    for (const row of readSegments(this.#database, id).flatMap((whole) => this.#split(whole))) {
+    for (const row of readSegments(this.#database, id).flatMap((unsplitRow) => this.#split(unsplitRow))) {
       const isPruned = row.pruned === true || this.#ranges.has(row.first);
       const last = prunedRun.at(-1);
       if (!isPruned || (last !== undefined && last.first + last.count !== row.first)) endRun();
@@ -121,7 +121,7 @@ export class Pruning {
     }
     endRun();
     const live = rows.reduce((sum, row) => sum + (row.pruned ? 0 : row.count), 0);
-    return live === before ? 0 : this.#replace(id, live, packSegments(rows));
+    return live === liveBefore ? 0 : this.#replace(id, live, packSegments(rows));
   }
 
   /** Splits a row into rows that are each entirely inside or entirely outside the pruned ranges. */

@@ -16,7 +16,7 @@ import { isSealed } from './sealed-store.ts';
 import { storedEntries } from './segment.ts';
 
 /** Matches the temporary files that `writeAtomic` leaves if its process is killed. */
-const DRAFT = /[0-9a-f]{62}\.[0-9a-f-]{36}$/;
+const TEMPORARY_FILE = /[0-9a-f]{62}\.[0-9a-f-]{36}$/;
 const DELETING_SUFFIX = '.pruned.new'; // suffix of a blob about to be deleted; backups skip names ending in `.new`
 
 export interface BlobSweep {
@@ -48,26 +48,26 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   if (!existsSync(directory)) return swept;
   const files = readdirSync(directory, { recursive: true, encoding: 'utf8' });
   const all = listBlobs(directory, files, assume === null);
-  const chosen = new Set(erased?.names);
+  const erasedNames = new Set(erased?.names);
   const isOld = (name: string, file: string): boolean =>
     (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) <
-    (chosen.has(name) ? Math.max(erased!.since, before) : before);
-  for (const draft of assume === null ? files.filter((file) => DRAFT.test(file)) : [])
+    (erasedNames.has(name) ? Math.max(erased!.since, before) : before);
+  for (const draft of assume === null ? files.filter((file) => TEMPORARY_FILE.test(file)) : [])
     if (isOld(draft, join(directory, draft))) rmSync(join(directory, draft), { force: true });
   const unused = new Set(all.filter((name) => isOld(name, blobPath(directory, name))));
   const kept = all.filter((name) => !unused.has(name));
-  const mark = (text: string): void => {
+  const keepMentionedBlobs = (text: string): void => {
     for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
   };
   if (unused.size > 0)
     withSnapshot(path, (database) => {
       for (const text of referencingTexts(database, path, assume)) {
         if (isSealed(text)) unused.clear(); // references in encrypted values are unreadable, so keep everything
-        else mark(text);
+        else keepMentionedBlobs(text);
         if (unused.size === 0) break;
       }
     });
-  for (const name of kept) if (unused.size > 0) mark(readFileSync(blobPath(directory, name), 'latin1'));
+  for (const name of kept) if (unused.size > 0) keepMentionedBlobs(readFileSync(blobPath(directory, name), 'latin1'));
   for (const name of unused) {
     const file = blobPath(directory, name);
     if (!isOld(name, file)) continue;
@@ -100,9 +100,9 @@ export function blobNamesIn(text: string): readonly string[] {
 function listBlobs(directory: string, files: readonly string[], repair: boolean): readonly string[] {
   const names = new Set<string>();
   for (const file of files) {
-    const [, head, tail, aside] = /^([0-9a-f]{2})\/([0-9a-f]{62})(\.pruned\.new)?$/.exec(file) ?? [];
-    if (head === undefined || (aside !== undefined && !repair)) continue;
-    if (aside !== undefined) renameSync(join(directory, file), blobPath(directory, head + tail));
+    const [, head, tail, deletingSuffix] = /^([0-9a-f]{2})\/([0-9a-f]{62})(\.pruned\.new)?$/.exec(file) ?? [];
+    if (head === undefined || (deletingSuffix !== undefined && !repair)) continue;
+    if (deletingSuffix !== undefined) renameSync(join(directory, file), blobPath(directory, head + tail));
     names.add(head + tail);
   }
   return [...names];
@@ -114,13 +114,13 @@ function listBlobs(directory: string, files: readonly string[], repair: boolean)
  */
 function* referencingTexts(database: DatabaseSync, path: string, assume: PruneRecord | null): Generator<string> {
   for (const { key, value } of database.prepare('SELECT key, value FROM record').iterate()) yield* [String(value), String(key)];
-  const open =
+  const unfinishedKeys =
     assume === null ? new Set<string>() : openKeys(database, database.prepare('SELECT * FROM host').get() as unknown as HostRow);
   let time = 0;
   for (const row of journalRows(database)) {
     if (assume !== null) {
       time = journalRowTime(row) ?? time;
-      if (keptRows([row], time, assume.before, open).removed > 0) continue;
+      if (keptRows([row], time, assume.before, unfinishedKeys).removed > 0) continue;
     }
     yield* [row.inputs, row.writes].map((bytes) => asBuffer(bytes).toString('latin1'));
   }

@@ -47,9 +47,9 @@ export async function withClosedStore<T>(
   }));
   const { realm, host } = row;
   const store = new SqliteStore({ path, realm, host, witness, ...(isJournaled ? { journal: 'contracts' } : { erases: true }) });
-  const unread = tables.map(({ room, table }): TableName => [String(room), String(table)]);
+  const unloadedTables = tables.map(({ room, table }): TableName => [String(room), String(table)]);
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>
-    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unread),
+    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unloadedTables),
   );
   const ids = idSource(host, incarnation);
   let sequence = 0;

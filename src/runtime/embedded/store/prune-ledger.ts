@@ -20,7 +20,7 @@ export interface LedgerStorage {
 
 export class LedgerPruning {
   readonly #before: number;
-  readonly #open: ReadonlySet<string>;
+  readonly #unfinishedKeys: ReadonlySet<string>;
   readonly #storage: LedgerStorage;
   readonly #ranges: { from: number; to: number }[] = [];
   /**
@@ -34,7 +34,7 @@ export class LedgerPruning {
    */
   constructor(before: number, open: ReadonlySet<string>, storage: LedgerStorage) {
     this.#before = before;
-    this.#open = open;
+    this.#unfinishedKeys = open;
     this.#storage = storage;
   }
 
@@ -47,7 +47,7 @@ export class LedgerPruning {
     if (isDamaged) this.#counts.keptDamaged += 1;
     else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) return true;
-    else if (this.#isOpen(entry)) this.#counts.keptOpen += 1;
+    else if (this.#mentionsUnfinishedWork(entry)) this.#counts.keptOpen += 1;
     else {
       const last = this.#ranges.at(-1);
       if (last?.to === entry.index) last.to += 1;
@@ -72,12 +72,12 @@ export class LedgerPruning {
     };
   }
 
-  #isOpen(entry: StoredEntry): boolean {
-    if (this.#open.size === 0) return false;
+  #mentionsUnfinishedWork(entry: StoredEntry): boolean {
+    if (this.#unfinishedKeys.size === 0) return false;
     const { header, body } = this.#storage.decrypt?.(entry) ?? entry;
     const keys = new Set<string>();
     addEntryKeys(header, body, keys);
-    return [...keys].some((key) => this.#open.has(key));
+    return [...keys].some((key) => this.#unfinishedKeys.has(key));
   }
 }
 

@@ -26,21 +26,21 @@ export function planPrune(path: string, before: number): PrunePlan {
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
     // History that mentions an unfinished message or a dead letter is kept. If that keeps an old journal row, the ledger entry
     // with the row's digest must be kept too, so `addKeptCommits` adds that entry's id.
-    const open = openKeys(database, owner);
-    const kept = new Set(open);
-    const journal = planJournal(database, before, open, (rows) => addKeptCommits(rows, owner.host, before, kept));
-    return planLedger(database, owner, before, kept).finish(journal);
+    const unfinishedKeys = openKeys(database, owner);
+    const keptKeys = new Set(unfinishedKeys);
+    const journal = planJournal(database, before, unfinishedKeys, (rows) => addKeptCommits(rows, owner.host, before, keptKeys));
+    return planLedger(database, owner, before, keptKeys).finish(journal);
   });
 }
 
 /** Selects the ledger entries to prune. An archived entry is estimated to free the average compressed size of an entry. */
-function planLedger(database: DatabaseSync, owner: HostRow, before: number, open: ReadonlySet<string>): LedgerPruning {
+function planLedger(database: DatabaseSync, owner: HostRow, before: number, unfinishedKeys: ReadonlySet<string>): LedgerPruning {
   const stored = hasArchive(database) ? database.prepare(LEDGER_SIZE).get()! : null;
-  const archived = Number(stored?.['entries'] ?? 0);
+  const archivedEntries = Number(stored?.['entries'] ?? 0);
   const blockBytesEach = Number(stored?.['bytes'] ?? 0) / Math.max(1, Number(stored?.['live']) || 0);
-  const pruning = new LedgerPruning(before, open, {
+  const pruning = new LedgerPruning(before, unfinishedKeys, {
     freedBytes: ({ index, header, body }) =>
-      index < archived ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
+      index < archivedEntries ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
   });
   for (const row of new Segments(database, owner).rows(0)) {
     if (row.pruned) continue;
@@ -60,25 +60,25 @@ const LEDGER_SIZE = `SELECT max(first + count) AS entries, sum(live) AS live, su
 function planJournal(
   database: DatabaseSync,
   before: number,
-  open: ReadonlySet<string>,
+  unfinishedKeys: ReadonlySet<string>,
   onKept: (rows: readonly JournalRow[]) => void,
 ): Pick<PrunePlan, 'commits' | 'bytes'> {
   const plan = { commits: 0, bytes: 0 };
   // `since` is the time at which the batch starts, and `ratio` is its compression ratio.
-  const count = (rows: readonly JournalRow[], since: number, ratio: number): void => {
-    const { kept, removed, removedBytes } = keptRows(rows, since, before, open);
-    if (open.size > 0) onKept(kept);
+  const countBatch = (rows: readonly JournalRow[], since: number, ratio: number): void => {
+    const { kept, removed, removedBytes } = keptRows(rows, since, before, unfinishedKeys);
+    if (unfinishedKeys.size > 0) onKept(kept);
     plan.commits += removed;
     plan.bytes += removedBytes * ratio;
   };
   const sql = 'SELECT id, first_at AS since, length(data) * 1.0 / bytes AS ratio FROM archive WHERE kind > 0 AND first_at < ?';
   for (const { id, since, ratio } of hasArchive(database) ? database.prepare(sql).all(before) : [])
-    count(readJournalBlock(database, Number(id)), Number(since), Number(ratio));
+    countBatch(readJournalBlock(database, Number(id)), Number(since), Number(ratio));
   // Count the rows that are not archived yet in the same batches in which they will be archived.
   let rows: JournalRow[] = [];
   let bytes = 0;
   const flush = (): void => {
-    count(rows, rows.map(journalRowTime).find((time) => time !== undefined) ?? before, 1);
+    countBatch(rows, rows.map(journalRowTime).find((time) => time !== undefined) ?? before, 1);
     [rows, bytes] = [[], 0];
   };
   for (const row of recentRows(database, START)) {

@@ -46,7 +46,9 @@ export async function renewStore(
     const { segments, drop } = renewal;
     const store = keys === null ? file : new SealedStore(file, keys, segmentOf);
     const dropped = new Set(drop);
-    const kept = records.filter((each) => segments.has(segmentOf(each.room, each.table, each.key) ?? '') && !dropped.has(each));
+    const recordsToReencrypt = records.filter(
+      (each) => segments.has(segmentOf(each.room, each.table, each.key) ?? '') && !dropped.has(each),
+    );
     keys?.rotate(...segments);
     let sequence = 0;
     const commit = (writes: readonly RecordWrite[], entries: Commit['entries'] = []): Promise<void> =>
@@ -62,7 +64,8 @@ export async function renewStore(
           [{ kind: 'erasure', id: ids.next(), causation: null, time: Date.now(), body: canonicalJson({ erased }) }],
         );
     const commits: Promise<void>[] = [];
-    for (let at = 0; at < kept.length; at += BATCH_SIZE) commits.push(commit(kept.slice(at, at + BATCH_SIZE)));
+    for (let at = 0; at < recordsToReencrypt.length; at += BATCH_SIZE)
+      commits.push(commit(recordsToReencrypt.slice(at, at + BATCH_SIZE)));
     await Promise.all(commits);
     // Destroy the old keys only after every remaining record is durable under a new key.
     keys?.retire(...segments);
@@ -74,14 +77,14 @@ export async function renewStore(
 
 /** Yields the indexes of ledger entries whose bodies were written before encryption was enabled. */
 async function* plaintextEntryIndexes(file: SqliteStore): AsyncGenerator<readonly number[]> {
-  for (let at = 0, entries = await read(file, 0); entries.length > 0; entries = await read(file, at)) {
+  for (let at = 0, entries = await readEntryBatch(file, 0); entries.length > 0; entries = await readEntryBatch(file, at)) {
     at = entries.at(-1)!.index + 1;
     const plaintext = entries.filter(hasPlaintextBody).map(({ index }) => index);
     if (plaintext.length > 0) yield plaintext;
   }
 }
 
-function read(file: SqliteStore, from: number): Promise<readonly LedgerEntry[]> {
+function readEntryBatch(file: SqliteStore, from: number): Promise<readonly LedgerEntry[]> {
   return new Promise((resolve, reject) =>
     file.read(from, BATCH_SIZE, (error, entries) => (error === null ? resolve(entries) : reject(error))),
   );

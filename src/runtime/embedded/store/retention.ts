@@ -103,14 +103,14 @@ const PROGRESS = `
  * names that data in warnings. Returns a function that stops the calls.
  */
 export function keepExpiring(what: string, { maxAgeMs }: Retention, expire: (before: number) => void): () => void {
-  const once = (): void => {
+  const runOnce = (): void => {
     try {
       expire(Date.now() - maxAgeMs);
     } catch (error) {
       process.emitWarning(`the retention of ${what} was not applied: ${(error as Error).message}`, 'SkeinWarning');
     }
   };
-  const timers = [setTimeout(once, INTERVAL_MS.first).unref(), setInterval(once, pruneIntervalMs(maxAgeMs)).unref()];
+  const timers = [setTimeout(runOnce, INTERVAL_MS.first).unref(), setInterval(runOnce, pruneIntervalMs(maxAgeMs)).unref()];
   return () => timers.forEach(clearTimeout);
 }
 
@@ -126,7 +126,7 @@ async function keepRetention(
   signal: AbortSignal,
 ): Promise<void> {
   const interval = pruneIntervalMs(maxAgeMs);
-  const once = async (delay: number): Promise<void> => {
+  const runOnce = async (delay: number): Promise<void> => {
     await sleep(delay, undefined, { signal, ref: false });
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const entry = readLedgerLength(path);
@@ -142,7 +142,7 @@ async function keepRetention(
   };
   for (let delay = Math.min(interval, INTERVAL_MS.first); !signal.aborted; delay = interval)
     // oxlint-disable-next-line no-await-in-loop -- one pruning at a time
-    await once(delay).catch((error: Error) => {
+    await runOnce(delay).catch((error: Error) => {
       if (!signal.aborted) process.emitWarning(`the retention of ${path} was not applied: ${error.message}`, 'SkeinWarning');
     });
 }

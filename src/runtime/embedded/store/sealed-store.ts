@@ -176,17 +176,17 @@ export class SegmentKeys {
     }
     mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
     // The old file contains the destroyed keys. Keep it open, so that its blocks can be overwritten after the rename.
-    const before = existsSync(this.#path) ? openSync(this.#path, 'r+') : null;
+    const oldFile = existsSync(this.#path) ? openSync(this.#path, 'r+') : null;
     try {
       // Use a fixed temporary name, so that a file left by a crash cannot preserve a key that is destroyed later.
       writeAtomicSync(this.#path, canonicalJson(wrapped), { flush: true, mode: 0o600, temporary: `${this.#path}.new` });
       syncPathSync(dirname(this.#path)); // otherwise a power failure could restore the old file after it is zeroed
       this.#isWritten = true;
-      if (before === null) return;
-      writeSync(before, new Uint8Array(fstatSync(before).size), 0, null, 0);
-      fsyncSync(before);
+      if (oldFile === null) return;
+      writeSync(oldFile, new Uint8Array(fstatSync(oldFile).size), 0, null, 0);
+      fsyncSync(oldFile);
     } finally {
-      if (before !== null) closeSync(before);
+      if (oldFile !== null) closeSync(oldFile);
     }
   }
 }
@@ -221,20 +221,20 @@ export class SealedStore implements Store {
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     const answers = queries.map((): StoredWrite[] => []);
     const read = (parts: readonly { readonly query: StoreQuery; readonly answer: StoredWrite[] }[]): void => {
-      const asked = parts.map(({ query }) => query);
-      this.#store.readRecords(asked, (error, stored) => {
+      const partQueries = parts.map(({ query }) => query);
+      this.#store.readRecords(partQueries, (error, stored) => {
         if (error !== null) return done(error, []);
         // Records whose key was erased are skipped, which leaves a page short. The caller would mistake a short page for the last
         // one, so query again for the missing number of records.
-        const short = parts.flatMap(({ query, answer }, i) => {
+        const refillQueries = parts.flatMap(({ query, answer }, i) => {
           const rows = stored[i]!;
           const readable = decryptSegmentRecords(rows, this.#keys, this.#resolveSegment);
           answer.push(...readable);
           if ('keys' in query || rows.length < query.limit || readable.length === rows.length) return [];
           return { query: { ...query, after: rows.at(-1)!.key, limit: query.limit - readable.length }, answer };
         });
-        if (short.length === 0) done(null, answers);
-        else read(short);
+        if (refillQueries.length === 0) done(null, answers);
+        else read(refillQueries);
       });
     };
     read(queries.map((query, i) => ({ query, answer: answers[i]! })));

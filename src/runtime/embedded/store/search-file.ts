@@ -75,7 +75,7 @@ class SqliteSearch implements SearchTables {
   }
 
   head(): Promise<IndexHead> {
-    return this.#use((database) => {
+    return this.#withDatabase((database) => {
       const head = database.prepare('SELECT revision, at, pruned AS prunedBefore, state FROM head').get() as unknown as IndexHead;
       return { ...head, state: head.state && (this.#key?.openText(head.state) ?? head.state) };
     });
@@ -97,7 +97,7 @@ class SqliteSearch implements SearchTables {
 
   write({ revision, at, state, removed, added }: IndexChange): Promise<boolean> {
     const seal = (text: string): string => this.#key?.sealText(text) ?? text;
-    return this.#change((database) => {
+    return this.#inTransaction((database) => {
       const advance = database.prepare('UPDATE head SET revision = revision + 1, at = ?, state = ? WHERE revision = ?');
       if (advance.run(at, seal(state), revision).changes === 0) return false;
       removeRows(database, 'position IN (SELECT value FROM json_each(?))', JSON.stringify(removed));
@@ -124,13 +124,13 @@ class SqliteSearch implements SearchTables {
       database.exec('UPDATE head SET revision = revision + 1');
       return removeRows(database, expired, before * POSITIONS_PER_MS) > 0;
     };
-    while (await this.#change(step)) await nextTurn(); // oxlint-disable-line no-await-in-loop -- in short transactions
+    while (await this.#inTransaction(step)) await nextTurn(); // oxlint-disable-line no-await-in-loop -- in short transactions
     if (head.revision > 0) await this.#scrub();
-    await this.#change((database) => database.prepare('UPDATE head SET pruned = max(pruned, ?)').run(before));
+    await this.#inTransaction((database) => database.prepare('UPDATE head SET pruned = max(pruned, ?)').run(before));
   }
 
   async erase(ids: readonly string[]): Promise<void> {
-    await this.#change((database) => {
+    await this.#inTransaction((database) => {
       database.exec('UPDATE head SET revision = revision + 1');
       removeRows(database, 'id IN (SELECT value FROM json_each(?))', JSON.stringify(ids));
     });
@@ -148,21 +148,21 @@ class SqliteSearch implements SearchTables {
   }
 
   #select(condition: string, ...values: readonly (string | bigint)[]): Promise<readonly IndexRow[]> {
-    return this.#use((database) => {
+    return this.#withDatabase((database) => {
       const rows = database.prepare(`SELECT * FROM message WHERE ${condition}`).all(...values) as unknown as IndexRow[];
       return rows.map((row) => Object.assign(row, { value: this.#key?.openText(row.value) ?? row.value }));
     });
   }
 
-  #change<T>(change: (database: DatabaseSync) => T): Promise<T> {
-    return this.#use((database) => transaction(database, () => change(database)));
+  #inTransaction<T>(change: (database: DatabaseSync) => T): Promise<T> {
+    return this.#withDatabase((database) => transaction(database, () => change(database)));
   }
 
   /**
    * Runs a callback on the database, retrying while the file is locked. It polls instead of blocking, because a fleet may be
    * running on this thread. A damaged file is deleted.
    */
-  async #use<T>(use: (database: DatabaseSync) => T): Promise<T> {
+  async #withDatabase<T>(use: (database: DatabaseSync) => T): Promise<T> {
     for (const deadline = performance.now() + BUSY_MS; ;) {
       try {
         return use((this.#database ??= open(this.name)));

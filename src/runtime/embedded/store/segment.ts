@@ -69,8 +69,8 @@ export class SegmentWriter {
   readonly #insert: StatementSync;
   readonly #owner: Owner;
   readonly #range: MerkleRange;
-  readonly #every: number;
-  readonly #reached: (range: MerkleRange) => void;
+  readonly #checkpointEvery: number;
+  readonly #onCheckpointDue: (range: MerkleRange) => void;
   readonly #headers = Buffer.allocUnsafeSlow(SEGMENT_ENTRIES_MAX * LEDGER_HEADER_BYTES);
   readonly #ends = Buffer.allocUnsafeSlow(SEGMENT_ENTRIES_MAX * END_BYTES);
   readonly #bodyEnds = new Uint32Array(SEGMENT_ENTRIES_MAX);
@@ -91,8 +91,8 @@ export class SegmentWriter {
     this.#insert = database.prepare('INSERT INTO main.segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)');
     this.#owner = owner;
     this.#range = log.range;
-    this.#every = log.every;
-    this.#reached = log.reached;
+    this.#checkpointEvery = log.every;
+    this.#onCheckpointDue = log.reached;
   }
 
   /** The index of the next entry. */
@@ -111,17 +111,17 @@ export class SegmentWriter {
 
   /**
    * Appends several entries, copying their bytes. Each pass of the loop takes as many as fit in the current row. A row ends at
-   * the limit on entries or body bytes, and at each multiple of `#every`, so that `#reached` sees the tree at exactly that size.
+   * the limit on entries or body bytes, and at each multiple of `#checkpointEvery`, so that `#onCheckpointDue` sees the tree at exactly that size.
    */
   appendAll({ count, lengths, headers, bodies }: EntryBlock): void {
     const view = new DataView(lengths.buffer, lengths.byteOffset);
     let bodiesFrom = 0;
     for (let from = 0; from < count;) {
-      const capacity = Math.min(SEGMENT_ENTRIES_MAX - this.#count, this.#every - (this.length % this.#every));
-      const full = Math.min(from + capacity, count);
+      const capacity = Math.min(SEGMENT_ENTRIES_MAX - this.#count, this.#checkpointEvery - (this.length % this.#checkpointEvery));
+      const limit = Math.min(from + capacity, count);
       let to = from;
       let end = this.#bodiesEnd;
-      for (let at = this.#count; to < full; to++, at++) {
+      for (let at = this.#count; to < limit; to++, at++) {
         const length = view.getUint32(to * END_BYTES, true);
         const isErased = length === ERASED;
         const next = isErased ? end : end + length;
@@ -137,7 +137,7 @@ export class SegmentWriter {
       );
       this.#addBodies(bodies.subarray(bodiesFrom, bodiesTo));
       this.#count += to - from;
-      if (to < full || to - from === capacity) this.flush();
+      if (to < limit || to - from === capacity) this.flush();
       from = to;
       bodiesFrom = bodiesTo;
     }
@@ -183,7 +183,7 @@ export class SegmentWriter {
     );
     this.#erased.clear();
     this.#count = 0;
-    if (this.#range.size % this.#every === 0) this.#reached(this.#range);
+    if (this.#range.size % this.#checkpointEvery === 0) this.#onCheckpointDue(this.#range);
   }
 }
 
@@ -247,7 +247,8 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       misfit: null,
       pruned: true,
     } as const;
-    for (let index = row.first; index < row.first + row.count; index++) yield { ...prunedFields, index, ...placeIn(row, index) };
+    for (let index = row.first; index < row.first + row.count; index++)
+      yield { ...prunedFields, index, ...proofDataIn(row, index) };
     return;
   }
   const { first } = row;
@@ -259,7 +260,7 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
   for (let i = 0; i < count; i++) {
     const [bodyTo, erased] = readBodyEnd(row.ends, i);
     const nodesTo = merkleNodesIn(first + i + 1) - merkleNodesIn(first);
-    const isWhole = !erased || bodyTo === bodyFrom;
+    const isBodyConsistent = !erased || bodyTo === bodyFrom;
     yield {
       realm,
       host,
@@ -270,7 +271,7 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       leaf: hash(row.leaves, i),
       nodes: row.nodes.subarray(nodesFrom * LEDGER_HASH_BYTES, nodesTo * LEDGER_HASH_BYTES),
       chain: null,
-      misfit: isWhole ? (i === count - 1 ? misfit : null) : 'its body is marked as erased but is present',
+      misfit: isBodyConsistent ? (i === count - 1 ? misfit : null) : 'its body is marked as erased but is present',
     };
     bodyFrom = bodyTo;
     nodesFrom = nodesTo;
@@ -329,13 +330,13 @@ export function toSegmentRow(entries: readonly LedgerEntry[]): SegmentRow {
 }
 
 /** The columns of a row that Merkle proofs need. */
-type PlaceRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>;
+type ProofRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>;
 
 function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
   return index >= first && index < first + count;
 }
 
-function placeIn(row: PlaceRow, index: number): LedgerProofData {
+function proofDataIn(row: ProofRow, index: number): LedgerProofData {
   const at = (index - row.first) * LEDGER_HASH_BYTES;
   const before = merkleNodesIn(row.first);
   return {
@@ -360,8 +361,8 @@ export class Segments {
    * An LRU cache of decompressed archive blocks, by id. It is used only for leaves and nodes, which erasing and pruning never
    * change.
    */
-  readonly #blocks = new Map<number, readonly PlaceRow[]>();
-  #last: PlaceRow | null = null;
+  readonly #blocks = new Map<number, readonly ProofRow[]>();
+  #lastRow: ProofRow | null = null;
 
   constructor(database: DatabaseSync, owner: Owner) {
     const where = 'WHERE realm = ? AND host = ? AND first <= ? ORDER BY first DESC LIMIT 1';
@@ -378,18 +379,20 @@ export class Segments {
 
   /** Returns the number of entries in the ledger. */
   length(): number {
-    const last = this.#find(this.#selectHashes, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
+    const last =
+      this.#rowAtOrBefore(this.#selectHashes, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
   /** Returns an entry's leaf and nodes for a proof, even if the entry was pruned. */
   place(index: number): LedgerProofData | null {
-    if (this.#last === null || !containsIndex(this.#last, index)) {
-      const row = this.#find(this.#selectHashes, index) ?? this.#blockRows(index).find((one) => containsIndex(one, index));
+    if (this.#lastRow === null || !containsIndex(this.#lastRow, index)) {
+      const row =
+        this.#rowAtOrBefore(this.#selectHashes, index) ?? this.#blockRows(index).find((one) => containsIndex(one, index));
       if (row === undefined || !containsIndex(row, index)) return null;
-      this.#last = row;
+      this.#lastRow = row;
     }
-    return placeIn(this.#last, index);
+    return proofDataIn(this.#lastRow, index);
   }
 
   /** Returns copies of at most `max` entries, starting at `index`. Pruned entries are skipped. */
@@ -419,36 +422,36 @@ export class Segments {
 
   /** Rewrites the rows of these entries without their bodies. Call it inside a transaction. */
   erase(indexes: readonly number[]): void {
-    const left = new Set(indexes);
-    const erased = (row: SegmentRow): SegmentRow => {
+    const remaining = new Set(indexes);
+    const withoutErasedBodies = (row: SegmentRow): SegmentRow => {
       if (row.pruned) return row;
       const entries = Array.from(segmentEntries(row, this.#owner), (one) =>
-        left.delete(one.index) ? { ...one, body: null } : one,
+        remaining.delete(one.index) ? { ...one, body: null } : one,
       );
       const { ends, bodies } = toSegmentRow(entries);
       return { ...row, ends, bodies };
     };
-    for (const index of left) {
-      const row = this.#find(this.#selectRow, index) as SegmentRow | undefined;
+    for (const index of remaining) {
+      const row = this.#rowAtOrBefore(this.#selectRow, index) as SegmentRow | undefined;
       if (row !== undefined) {
-        const { ends, bodies } = erased(row);
+        const { ends, bodies } = withoutErasedBodies(row);
         this.#updateBodies.run(ends, encryptForStore(this.#database, bodies), this.#owner.realm, this.#owner.host, row.first);
         continue;
       }
       const block = this.#hasArchive ? blockAt(this.#database, index) : null;
       if (block === null) continue;
-      const { data, bytes } = packSegments(readSegments(this.#database, block).map(erased));
+      const { data, bytes } = packSegments(readSegments(this.#database, block).map(withoutErasedBodies));
       this.#database
         .prepare('UPDATE archive SET bytes = ?, data = ? WHERE id = ?')
         .run(bytes, encryptForStore(this.#database, data), block);
     }
   }
 
-  #find(by: StatementSync, index: number): PlaceRow | undefined {
-    return by.get(this.#owner.realm, this.#owner.host, index) as unknown as PlaceRow | undefined;
+  #rowAtOrBefore(by: StatementSync, index: number): ProofRow | undefined {
+    return by.get(this.#owner.realm, this.#owner.host, index) as unknown as ProofRow | undefined;
   }
 
-  #blockRows(index: number): readonly PlaceRow[] {
+  #blockRows(index: number): readonly ProofRow[] {
     const block = this.#hasArchive ? blockAt(this.#database, index) : null;
     if (block === null) return [];
     const rows = this.#blocks.get(block) ?? readSegments(this.#database, block);

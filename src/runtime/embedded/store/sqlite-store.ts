@@ -111,14 +111,14 @@ export class SqliteStore implements Store, Ledger, Journal {
   #incarnation = 0;
   /** Groups sent to the commit thread, oldest first. */
   #inFlight: Group[] = [];
-  #waiting: Group[] = [];
+  #waitingGroups: Group[] = [];
   #waitingBytes = 0;
   /** Buffers that the commit thread has returned, for reuse. */
-  #spare: ArrayBuffer[] = [];
+  #spareBuffers: ArrayBuffer[] = [];
   /** The records received so far while the store is opening. */
-  #loaded: StoredWrite[] = [];
-  #opened: ((error: StoreError | null, opened: Opened | null) => void) | null = null;
-  #closed: (() => void) | null = null;
+  #loadedRecords: StoredWrite[] = [];
+  #onOpened: ((error: StoreError | null, opened: Opened | null) => void) | null = null;
+  #onClosed: (() => void) | null = null;
   #isOpening = false;
   #closeWhenOpen: (() => void) | null = null;
   readonly #reads = new Map<number, ReadDone>();
@@ -173,7 +173,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#state = 'opening';
     this.#failure = null;
     this.#nextSequence = 1;
-    this.#opened = done;
+    this.#onOpened = done;
     this.#inputs = new PendingInputs();
     const journal = this.#options.journal ?? null;
     const witness = this.#options.witness ?? null;
@@ -214,10 +214,10 @@ export class SqliteStore implements Store, Ledger, Journal {
     assert(this.#state === 'open', `commit ${commit.sequence} to ${path}, which is not open`);
     assert(commit.sequence === this.#nextSequence, `commit ${commit.sequence} to ${path}, expected ${this.#nextSequence}`);
     this.#nextSequence += 1;
-    let group = this.#waiting.at(-1);
+    let group = this.#waitingGroups.at(-1);
     if (group === undefined || isFull(group)) {
-      group = { packet: new Packet(this.#ledger!, this.#spare.pop() ?? null), first: commit.sequence, dones: [] };
-      this.#waiting.push(group);
+      group = { packet: new Packet(this.#ledger!, this.#spareBuffers.pop() ?? null), first: commit.sequence, dones: [] };
+      this.#waitingGroups.push(group);
     }
     const before = group.packet.length;
     const isDigested =
@@ -286,7 +286,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
     assert(this.#state === 'open', `the store ${this.#options.path} is ${this.#state}: close it once, after it has opened`);
     this.#state = 'closing';
-    this.#closed = done;
+    this.#onClosed = done;
     if (this.#inFlight.length === 0) this.#post({ kind: 'close' });
   }
 
@@ -310,9 +310,9 @@ export class SqliteStore implements Store, Ledger, Journal {
 
   /** Sends the next group if the commit thread is idle, or if the group is full and few are in flight. */
   #sendNextGroup(): void {
-    const group = this.#waiting[0];
+    const group = this.#waitingGroups[0];
     if (group === undefined || this.#inFlight.length >= (isFull(group) ? IN_FLIGHT_MAX : 1)) return;
-    this.#waiting.shift();
+    this.#waitingGroups.shift();
     this.#inFlight.push(group);
     const { packet, first, dones } = group;
     const length = packet.length;
@@ -325,22 +325,22 @@ export class SqliteStore implements Store, Ledger, Journal {
     switch (message.kind) {
       case 'page': {
         const { room, table, rows } = message.page;
-        for (const [key, version, value] of rows) this.#loaded.push({ room, table, key, version, value });
+        for (const [key, version, value] of rows) this.#loadedRecords.push({ room, table, key, version, value });
         return;
       }
       case 'opened': {
         this.#state = 'open';
         const { incarnation, ledgerLength } = message;
         this.#incarnation = incarnation;
-        const records = this.#loaded.toSorted(compareRecords);
+        const records = this.#loadedRecords.toSorted(compareRecords);
         this.#ledger = { writer: ledgerWriter(this.#options, incarnation), length: ledgerLength };
         this.#settleOpen(null, { incarnation, records });
         return;
       }
       case 'committed': {
         const { dones, first } = this.#inFlight.shift()!;
-        if (this.#spare.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX)
-          this.#spare.push(message.buffer);
+        if (this.#spareBuffers.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX)
+          this.#spareBuffers.push(message.buffer);
         this.#sendNextGroup(); // before the callbacks, so that the disk works while they run
         if (this.#state === 'closing' && this.#inFlight.length === 0) this.#post({ kind: 'close' });
         for (let i = 0; i < dones.length; i++) dones[i]!(null, first + i);
@@ -358,7 +358,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       case 'failed':
         return this.#fail(new StoreError(message.code, message.message));
       case 'closed': {
-        const done = this.#closed!;
+        const done = this.#onClosed!;
         this.#thread!.once('exit', () => done());
         this.#thread = null;
         this.#state = 'closed';
@@ -369,18 +369,18 @@ export class SqliteStore implements Store, Ledger, Journal {
   }
 
   #settleOpen(error: StoreError | null, opened: Opened | null): void {
-    const done = this.#opened;
-    this.#opened = null;
-    this.#loaded = [];
+    const done = this.#onOpened;
+    this.#onOpened = null;
+    this.#loadedRecords = [];
     done?.(error, opened);
   }
 
   /** Terminates the commit thread, and fails every pending commit and read. The store can then be opened again. */
   #fail(error: StoreError): void {
     const thread = this.#thread!;
-    const groups = [...this.#inFlight, ...this.#waiting];
+    const groups = [...this.#inFlight, ...this.#waitingGroups];
     const reads = [...this.#reads.values(), ...this.#recordReads.values()];
-    const closed = this.#closed;
+    const closed = this.#onClosed;
     const whileOpening = this.#state === 'opening';
     this.#thread = null;
     this.#state = whileOpening ? 'closed' : 'failed';
@@ -396,11 +396,11 @@ export class SqliteStore implements Store, Ledger, Journal {
 
   #clearPending(): void {
     this.#inFlight = [];
-    this.#waiting = [];
+    this.#waitingGroups = [];
     this.#waitingBytes = 0;
-    this.#spare = [];
+    this.#spareBuffers = [];
     this.#reads.clear();
     this.#recordReads.clear();
-    this.#closed = null;
+    this.#onClosed = null;
   }
 }

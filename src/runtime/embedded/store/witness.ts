@@ -104,7 +104,7 @@ export class WitnessFile {
         }
         const signed = countersign(note, this.#cosigner, now, sha256);
         this.#database.prepare('INSERT OR REPLACE INTO log VALUES (?, ?, ?)').run(checkpoint.origin, name, signed);
-        this.#signFleet(now);
+        this.#signCombinedRoot(now);
         return { ok: true, note: signed };
       });
     } catch (error) {
@@ -117,7 +117,7 @@ export class WitnessFile {
     transaction(this.#database, () => {
       this.#database.prepare('DELETE FROM split WHERE origin IN (SELECT origin FROM log WHERE name = ?)').run(name);
       this.#database.prepare('DELETE FROM log WHERE name = ?').run(name);
-      this.#signFleet(now);
+      this.#signCombinedRoot(now);
     });
   }
 
@@ -125,7 +125,7 @@ export class WitnessFile {
     this.#database.close();
   }
 
-  #signFleet(at: Millis): void {
+  #signCombinedRoot(at: Millis): void {
     const rows = this.#database.prepare('SELECT note FROM log').all();
     const all = rows.flatMap(({ note }) => parseNote(String(note))?.checkpoint ?? []);
     const text = checkpointText({ origin: WITNESS_NAME, ...fleetRoot(all, sha256), at });

@@ -48,16 +48,16 @@ export class WriteAheadLog {
   readonly #path: string;
   readonly #checkpointPages: number;
   readonly #syncFile: NonNullable<WriteAheadLogOptions['syncFile']>;
-  /** The descriptor of the WAL. `#file` is that of the database file, and `#reader` is the connection that holds the pin. */
-  readonly #log: number;
-  #file: number | null = null;
+  /** The descriptor of the WAL. `#databaseDescriptor` is that of the database file, and `#reader` is the connection that holds the pin. */
+  readonly #walDescriptor: number;
+  #databaseDescriptor: number | null = null;
   #reader: DatabaseSync | null = null;
   /** The estimated number of pages written since the last pin. */
-  #pages = 0;
+  #pagesSincePin = 0;
   /** The estimated number of pages written since the WAL restarted. */
-  #allPages = 0;
-  /** The worst case for `#allPages`, in which every record changes a separate page. */
-  #worstPages = 0;
+  #pagesSinceRestart = 0;
+  /** The worst case for `#pagesSinceRestart`, in which every record changes a separate page. */
+  #worstCasePages = 0;
   /** The ratio of actual pages to the worst case, as measured at the last checkpoint. Estimates are scaled by it. */
   #density = 1;
   readonly #inlineSyncMsMax: number;
@@ -66,7 +66,7 @@ export class WriteAheadLog {
   #pinCount = 0;
   #isPinned = false;
   /** True if pages were copied to the database file and may not be synced yet. */
-  #isCopied = false;
+  #hasUnsyncedCopy = false;
   #isSyncingFile = false;
   #isClosed = false;
   #failure: Error | null = null;
@@ -84,15 +84,15 @@ export class WriteAheadLog {
     this.#syncFile = syncFile;
     // From now on `sync` provides durability, and SQLite checkpoints automatically only if the disk cannot keep up.
     database.exec(`PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = ${foldPages * 8};`);
-    this.#log = openSync(`${path}-wal`, 'r+');
+    this.#walDescriptor = openSync(`${path}-wal`, 'r+');
   }
 
   /** Adds a transaction to the page estimates. Call it after each transaction. */
   wrote(records: number, bytes: number): void {
     const pages = COMMIT_PAGES + records + Math.ceil(bytes / PAGE_BYTES);
-    this.#worstPages += pages;
-    this.#pages += pages * this.#density;
-    this.#allPages += pages * this.#density;
+    this.#worstCasePages += pages;
+    this.#pagesSincePin += pages * this.#density;
+    this.#pagesSinceRestart += pages * this.#density;
   }
 
   /**
@@ -100,7 +100,7 @@ export class WriteAheadLog {
    * accumulated, it also pins the WAL before the sync and copies the pages after it.
    */
   sync(done: (error: Error | null) => void): void {
-    const copies = this.#pages >= this.#checkpointPages / COPY_STEPS && !this.#isSyncingFile && this.#pin();
+    const shouldCopy = this.#pagesSincePin >= this.#checkpointPages / COPY_STEPS && !this.#isSyncingFile && this.#pin();
     const pinCount = this.#pinCount;
     const start = performance.now();
     const synced = (error: Error | null): void => {
@@ -108,12 +108,12 @@ export class WriteAheadLog {
       done(error ?? this.#failure);
       // Check that the pin is unchanged. The `done` callback may have closed the log, or started another sync that moved the pin
       // to pages that are not durable yet.
-      if (copies && error === null && this.#isPinned && pinCount === this.#pinCount) this.#copy();
+      if (shouldCopy && error === null && this.#isPinned && pinCount === this.#pinCount) this.#copy();
     };
-    if (this.#syncMs >= this.#inlineSyncMsMax) return fdatasync(this.#log, synced);
+    if (this.#syncMs >= this.#inlineSyncMsMax) return fdatasync(this.#walDescriptor, synced);
     let failure: Error | null = null;
     try {
-      fdatasyncSync(this.#log);
+      fdatasyncSync(this.#walDescriptor);
     } catch (error) {
       failure = error as Error;
     }
@@ -121,7 +121,7 @@ export class WriteAheadLog {
   }
 
   syncNow(): void {
-    fdatasyncSync(this.#log);
+    fdatasyncSync(this.#walDescriptor);
   }
 
   /** Checkpoints and truncates the WAL, which until then still contains deleted data. Throws if a reader prevents that. */
@@ -140,7 +140,7 @@ export class WriteAheadLog {
     this.#unpin();
     this.#reader?.close();
     this.#database.close();
-    closeSync(this.#log);
+    closeSync(this.#walDescriptor);
     this.#isClosed = true;
     if (!this.#isSyncingFile) this.#closeFile();
   }
@@ -158,7 +158,7 @@ export class WriteAheadLog {
     this.#reader.exec(`${this.#isPinned ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`);
     this.#isPinned = true;
     this.#pinCount += 1;
-    this.#pages = 0;
+    this.#pagesSincePin = 0;
     return true;
   }
 
@@ -168,16 +168,17 @@ export class WriteAheadLog {
    */
   #copy(): void {
     if (!this.#checkpoint('OFF')) return;
-    this.#isCopied = true;
-    this.#file ??= openSync(this.#path, 'r+');
+    this.#hasUnsyncedCopy = true;
+    this.#databaseDescriptor ??= openSync(this.#path, 'r+');
     this.#isSyncingFile = true;
-    this.#syncFile(this.#file, (error) => {
+    this.#syncFile(this.#databaseDescriptor, (error) => {
       this.#isSyncingFile = false;
       if (this.#isClosed) return this.#closeFile();
       this.#failure = error;
-      if (error !== null || !this.#isCopied) return;
-      this.#isCopied = false;
-      if (this.#allPages < this.#checkpointPages || this.#pages > this.#checkpointPages / REMAINDER_DIVISOR) return; // another step follows
+      if (error !== null || !this.#hasUnsyncedCopy) return;
+      this.#hasUnsyncedCopy = false;
+      if (this.#pagesSinceRestart < this.#checkpointPages || this.#pagesSincePin > this.#checkpointPages / REMAINDER_DIVISOR)
+        return; // another step follows
       this.#unpin();
       this.#checkpoint('NORMAL');
       this.#resetEstimates();
@@ -191,7 +192,8 @@ export class WriteAheadLog {
       const frames = Number(this.#database.prepare('PRAGMA wal_checkpoint(PASSIVE)').get()!['log']);
       // Measure the density. Neighbouring records share pages, so the worst case is far too high. Without this correction, a busy
       // store would checkpoint and sync after every transaction.
-      if (frames > 0 && this.#worstPages > 0) this.#density = Math.min(1, Math.max(DENSITY_MIN, frames / this.#worstPages));
+      if (frames > 0 && this.#worstCasePages > 0)
+        this.#density = Math.min(1, Math.max(DENSITY_MIN, frames / this.#worstCasePages));
       return true;
     } catch {
       return false;
@@ -202,19 +204,19 @@ export class WriteAheadLog {
 
   /** Releases the pin. The WAL may then restart, so the pages copied from it must be synced first. */
   #unpin(): void {
-    if (this.#isCopied) fdatasyncSync(this.#file!);
+    if (this.#hasUnsyncedCopy) fdatasyncSync(this.#databaseDescriptor!);
     if (this.#isPinned) this.#reader!.exec('COMMIT');
-    this.#isCopied = false;
+    this.#hasUnsyncedCopy = false;
     this.#isPinned = false;
   }
 
   #resetEstimates(): void {
-    this.#pages = 0;
-    this.#allPages = 0;
-    this.#worstPages = 0;
+    this.#pagesSincePin = 0;
+    this.#pagesSinceRestart = 0;
+    this.#worstCasePages = 0;
   }
 
   #closeFile(): void {
-    if (this.#file !== null) closeSync(this.#file);
+    if (this.#databaseDescriptor !== null) closeSync(this.#databaseDescriptor);
   }
 }

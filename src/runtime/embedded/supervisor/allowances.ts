@@ -29,29 +29,29 @@ export interface WatchedProgram {
 }
 
 /**
- * Returns the program to kill for each account that is over its limit. `running` must be in order of starting, and `uses` is each
+ * Returns the program to kill for each account that is over its limit. `running` must be in order of starting, and `usageByPid` is each
  * program's usage by pid.
  */
 export function findOverLimit<T extends Pick<WatchedProgram, 'pid' | 'accounts'>>(
   running: readonly T[],
-  uses: ReadonlyMap<number, ResourceUsage>,
+  usageByPid: ReadonlyMap<number, ResourceUsage>,
 ): { readonly who: T; readonly over: work.Over; readonly shared: boolean }[] {
   const accounts = new Map<string, { readonly account: Account; readonly users: T[]; readonly sum: ResourceUsage }>();
   for (const program of running) {
-    const own = uses.get(program.pid);
-    if (own === undefined) continue;
+    const usage = usageByPid.get(program.pid);
+    if (usage === undefined) continue;
     for (const account of program.accounts) {
       const key = `${account.scope}/${account.who}`;
       let known = accounts.get(key);
       if (known === undefined) accounts.set(key, (known = { account, users: [], sum: { memory: 0, processes: 0, files: 0 } }));
       known.users.push(program);
-      for (const what of WATCHED_RESOURCES) known.sum[what] += own[what];
+      for (const resource of WATCHED_RESOURCES) known.sum[resource] += usage[resource];
     }
   }
   return [...accounts.values()].flatMap(({ account: { scope, who, allowance }, users, sum }) => {
-    const what = WATCHED_RESOURCES.find((each) => sum[each] > (allowance[each] ?? Infinity));
-    if (what === undefined) return [];
-    const over: work.Over = { scope, who, what, used: sum[what], max: allowance[what]! };
+    const resource = WATCHED_RESOURCES.find((each) => sum[each] > (allowance[each] ?? Infinity));
+    if (resource === undefined) return [];
+    const over: work.Over = { scope, who, what: resource, used: sum[resource], max: allowance[resource]! };
     return [{ who: users.at(-1)!, over, shared: users.length > 1 }];
   });
 }
@@ -80,7 +80,7 @@ export class AllowanceWatch {
   async #sample(): Promise<void> {
     const running = [...this.#running];
     const withFiles = running.some(({ accounts }) => accounts.some(({ allowance }) => allowance.files !== undefined));
-    const uses = await measureUsage(running, withFiles);
-    for (const { who, over, shared } of findOverLimit(running, uses)) if (this.#running.has(who)) who.over(over, shared);
+    const usageByPid = await measureUsage(running, withFiles);
+    for (const { who, over, shared } of findOverLimit(running, usageByPid)) if (this.#running.has(who)) who.over(over, shared);
   }
 }

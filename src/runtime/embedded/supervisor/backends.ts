@@ -106,32 +106,37 @@ const bind = (from: string, to: string, how = 'rbind'): string =>
  * clear them.
  */
 function readOnly(path: string, flags: string): string {
-  const kept = flags.split(',').filter((flag) => KEPT_FLAGS.has(flag));
+  const keptFlags = flags.split(',').filter((flag) => KEPT_FLAGS.has(flag));
   // `mount -a` skips an entry for `/`, so that is written as `/.`.
-  return `read-only ${path === '/' ? '/.' : escapeMountPath(path)} none ${['remount', 'bind', 'ro', ...kept].join(',')} 0 0`;
+  return `read-only ${path === '/' ? '/.' : escapeMountPath(path)} none ${['remount', 'bind', 'ro', ...keptFlags].join(',')} 0 0`;
 }
 
 /**
  * Returns commands that mount the staging tmpfs and write an fstab into it. One `mount -a` later applies the whole fstab, because
  * a process for each mount would cost 2 ms. Its lines are in four phases:
  *
- * 1. `before`: bind the writable sources into the stage, while they are still writable.
+ * 1. `writableSources`: bind the writable sources into the stage, while they are still writable.
  * 2. `readOnlyRemounts`: make the machine's mounts read-only.
- * 3. `after`: bind the read-only sources into the stage, and assemble the private /dev.
- * 4. `placed`: mount each entry of the plan at its final path.
+ * 3. `readOnlySources`: bind the read-only sources into the stage, and assemble the private /dev.
+ * 4. `finalMounts`: mount each entry of the plan at its final path.
  */
 function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): string[] {
-  const [before, readOnlyRemounts, after, placed]: [string[], string[], string[], string[]] = [[], [], [], []];
+  const [writableSources, readOnlyRemounts, readOnlySources, finalMounts]: [string[], string[], string[], string[]] = [
+    [],
+    [],
+    [],
+    [],
+  ];
   const directories = [`${STAGE}/tmp`, `${STAGE}/shm`, `${STAGE}/dev`];
   const files: string[] = [];
-  const create = (path: string, isDirectory: boolean): string => {
+  const createInStage = (path: string, isDirectory: boolean): string => {
     // With `/.`, the directory gets the default mode instead of 1777.
     directories.push(isDirectory ? `${path}/.` : `${dirname(path)}/.`);
     if (!isDirectory) files.push(path);
     return path;
   };
   const bindIntoStage = (phase: string[], source: string, isDirectory = true): string => {
-    const at = create(`${STAGE}/${before.length + after.length}`, isDirectory);
+    const at = createInStage(`${STAGE}/${writableSources.length + readOnlySources.length}`, isDirectory);
     phase.push(bind(source, at));
     return at;
   };
@@ -141,42 +146,44 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
   // A writable directory with no other entry above or below it is simply bound onto itself.
   const isInPlace = (entry: PlannedMount): boolean =>
     entry.kind === 'writable' && entry.source === entry.path && entry.parent === undefined && !parents.has(entry);
-  const hidden = create(`${STAGE}/hidden`, true);
-  const blank = { directory: create(`${hidden}/directory`, true), file: create(`${hidden}/file`, false) };
+  const hidden = createInStage(`${STAGE}/hidden`, true);
+  const blank = { directory: createInStage(`${hidden}/directory`, true), file: createInStage(`${hidden}/file`, false) };
   readOnlyRemounts.push(bind(hidden, hidden, 'bind'), readOnly(hidden, 'nosuid,nodev,relatime'));
 
   for (const [index, entry] of plan.entries()) {
     const { path, parent, isDirectory } = entry;
-    if (backing.has(parent)) create(backing.get(parent)! + path.slice(parent!.path.length), isDirectory);
+    if (backing.has(parent)) createInStage(backing.get(parent)! + path.slice(parent!.path.length), isDirectory);
     if (entry.kind === 'writable') {
-      if (isInPlace(entry)) before.push(bind(path, path));
-      else placed.push(bind(bindIntoStage(before, entry.source, isDirectory), path));
+      if (isInPlace(entry)) writableSources.push(bind(path, path));
+      else finalMounts.push(bind(bindIntoStage(writableSources, entry.source, isDirectory), path));
     } else if (entry.kind === 'read-only') {
-      placed.push(bind(bindIntoStage(after, entry.source, isDirectory), path));
+      finalMounts.push(bind(bindIntoStage(readOnlySources, entry.source, isDirectory), path));
     } else if (entry.kind === 'layer') {
       const { cache } = entry;
       // A build cache (`cache`) has an optional `seed` directory on top of the real one, and its writes go to `scratch` on disk.
       // The writes of any other overlay stay in the stage.
-      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) => bindIntoStage(after, source));
-      const scratch = cache === undefined ? `${STAGE}/layer${index}` : bindIntoStage(before, cache.scratch);
-      if (cache === undefined) for (const name of ['upper', 'work']) create(`${scratch}/${name}`, true);
+      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) =>
+        bindIntoStage(readOnlySources, source),
+      );
+      const scratch = cache === undefined ? `${STAGE}/layer${index}` : bindIntoStage(writableSources, cache.scratch);
+      if (cache === undefined) for (const name of ['upper', 'work']) createInStage(`${scratch}/${name}`, true);
       const options = [
         `lowerdir=${lower.join(':')},upperdir=${scratch}/upper,workdir=${scratch}/work,nosuid,nodev`,
         ...(cache === undefined ? [] : ['volatile']), // otherwise unmounting syncs the whole disk
         ...(backend.kind === 'user' ? ['userxattr'] : []), // the default `trusted.*` attributes need real root
       ];
-      placed.push(`skein-layer ${escapeMountPath(path)} overlay ${options.join(',')} 0 0`);
+      finalMounts.push(`skein-layer ${escapeMountPath(path)} overlay ${options.join(',')} 0 0`);
     } else if (entry.kind === 'temp' || parents.has(entry)) {
-      backing.set(entry, entry.kind === 'temp' ? `${STAGE}/tmp` : create(`${hidden}/${index}`, true));
-      placed.push(bind(backing.get(entry)!, path, 'bind'));
-    } else placed.push(bind(isDirectory ? blank.directory : blank.file, path, 'bind'));
+      backing.set(entry, entry.kind === 'temp' ? `${STAGE}/tmp` : createInStage(`${hidden}/${index}`, true));
+      finalMounts.push(bind(backing.get(entry)!, path, 'bind'));
+    } else finalMounts.push(bind(isDirectory ? blank.directory : blank.file, path, 'bind'));
   }
   for (const { path, flags, reachable } of mounts) {
     if (!reachable || flags.startsWith('ro') || within(path, '/dev') || within(path, '/proc') || entryAt(path) === null) continue;
     if (!plan.some((entry) => isInPlace(entry) && within(path, entry.path))) readOnlyRemounts.push(readOnly(path, flags));
   }
   const dev = `${STAGE}/dev`;
-  after.push(
+  readOnlySources.push(
     bind(join(fixtures, 'dev'), dev, 'bind'),
     ...DEVICES.map((device) => bind(`/dev/${device}`, `${dev}/${device}`, 'bind')),
     `devpts ${dev}/pts devpts newinstance,ptmxmode=0666,mode=620 0 0`,
@@ -184,15 +191,15 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
   );
   // Make the kernel's settings read-only, because real root can write /proc/sys even without capabilities. In a user namespace,
   // the rest of /proc must stay writable so that the second namespace can write its id map.
-  if (backend.kind === 'user') placed.push(bind('/proc/sys', '/proc/sys'));
-  placed.push(readOnly(backend.kind === 'user' ? '/proc/sys' : '/proc', 'nosuid,nodev,noexec,relatime'), bind(dev, '/dev'));
+  if (backend.kind === 'user') finalMounts.push(bind('/proc/sys', '/proc/sys'));
+  finalMounts.push(readOnly(backend.kind === 'user' ? '/proc/sys' : '/proc', 'nosuid,nodev,noexec,relatime'), bind(dev, '/dev'));
   const { mount, mkdir } = backend.tools;
   // LC_ALL=C avoids loading a locale, which would be much of these commands' run time.
   return [
     `LC_ALL=C ${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
     `LC_ALL=C ${mkdir} -p -m 1777 ${[...new Set(directories)].map(singleQuoted).join(' ')}`,
     ...files.map((path) => `true >${singleQuoted(path)}`),
-    `printf '%s\\n' ${[...before, ...readOnlyRemounts, ...after, ...placed].map(singleQuoted).join(' ')} >${STAGE}/fstab`,
+    `printf '%s\\n' ${[...writableSources, ...readOnlyRemounts, ...readOnlySources, ...finalMounts].map(singleQuoted).join(' ')} >${STAGE}/fstab`,
   ];
 }
 
@@ -203,12 +210,15 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
  */
 function applyMountsCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
   const pattern = (path: string): string => escapeMountPath(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');
-  const trees = ['/dev', '/proc', ...plan.filter(({ kind }) => kind === 'writable').map(({ path }) => path)];
-  const points = [
+  const writableTrees = ['/dev', '/proc', ...plan.filter(({ kind }) => kind === 'writable').map(({ path }) => path)];
+  const writablePoints = [
     ...plan.filter(({ kind }) => kind === 'layer' || kind === 'temp'),
     ...mounts.filter(({ path, reachable }) => !reachable || entryAt(path) === null),
   ];
-  const allowed = [...trees.map((path) => `${pattern(path)}(/[^ ]*)?`), ...points.map(({ path }) => pattern(path))];
+  const allowed = [
+    ...writableTrees.map((path) => `${pattern(path)}(/[^ ]*)?`),
+    ...writablePoints.map(({ path }) => pattern(path)),
+  ];
   const expression = singleQuoted(`^[^ ]+ [^ ]+ [^ ]+ [^ ]+ ([^ ]+ ro|(${allowed.join('|')}) )`);
   return [
     `LC_ALL=C ${tools.mount} -n -c -a -T ${STAGE}/fstab`,

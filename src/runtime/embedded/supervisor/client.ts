@@ -98,7 +98,7 @@ const RESTARTS_MAX = 5; // per `RESTARTS_WINDOW_MS`; prevents a crash loop
 const RESTARTS_WINDOW_MS = 60_000;
 const UNRESPONSIVE_MS = 30_000; // a supervisor that is silent this long after a program's timeout and grace period is stuck
 const LAUNCH_MS_MAX = 15_000; // a start normally takes 0.1 s
-const INHERITED: ReadonlySet<string> = new Set(
+const INHERITED_VARIABLES: ReadonlySet<string> = new Set(
   'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
 ); // deliberately excludes NODE_OPTIONS
 const STDERR_BYTES_MAX = 4_096;
@@ -134,16 +134,17 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
   const pending = new Map<number, Pending>();
   const replyHandlers = new Map<number, (value: unknown) => void>();
   const restarts: number[] = [];
-  let next = 0;
+  let lastRequestId = 0;
   let halted = false;
   let closing = false;
   let fatalError = '';
   // The running supervisor, or null while there is none.
-  let live: SupervisorProcess | null = null;
+  let supervisor: SupervisorProcess | null = null;
   // Resolves once a restart in progress has finished.
   let ready: Promise<void>;
 
-  const send = (message: ToSupervisor): void => void (live?.channel.writable === true && live.channel.write(jsonFrame(message)));
+  const send = (message: ToSupervisor): void =>
+    void (supervisor?.channel.writable === true && supervisor.channel.write(jsonFrame(message)));
 
   const failure = (ended: 'cancelled' | 'not-started', error: string, execution?: Pending): ExecResult => ({
     ended,
@@ -215,7 +216,10 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
         cwd: '/',
         detached: true, // Ctrl-C in the terminal must reach only the host
         stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
-        env: { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED.has(name))), ...compileCache() },
+        env: {
+          ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED_VARIABLES.has(name))),
+          ...compileCache(),
+        },
       });
       const channel = child.stdio[3] as Socket;
       let stderrText = '';
@@ -236,17 +240,17 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
           bytes: onBytes,
         }),
       );
-      let gone = false;
+      let hasExited = false;
       const onExit = (): void => {
         clearTimeout(timer);
-        if (gone) return;
-        gone = true;
+        if (hasExited) return;
+        hasExited = true;
         reject(
           new Error(
             `the process supervisor did not start: ${stderrText.trim() || (child.signalCode === null ? 'no reason given' : `it was killed by ${child.signalCode}`)}`,
           ),
         );
-        if (started !== null && live === started) onSupervisorLost(stderrText);
+        if (started !== null && supervisor === started) onSupervisorLost(stderrText);
       };
       child.once('error', (cause) => {
         stderrText ||= cause.message;
@@ -257,7 +261,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
 
   /** Handles the unexpected death of the supervisor. */
   const onSupervisorLost = (stderrText: string): void => {
-    live = null;
+    supervisor = null;
     for (const done of replyHandlers.values()) done(null);
     replyHandlers.clear();
     if (closing) return;
@@ -285,8 +289,8 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       restarts.push(now);
       try {
         // oxlint-disable-next-line no-await-in-loop -- one supervisor at a time
-        live = await launch();
-        options.onRestart?.(live.cleaned);
+        supervisor = await launch();
+        options.onRestart?.(supervisor.cleaned);
         return;
       } catch (cause) {
         stderrText = (cause as Error).message;
@@ -296,16 +300,16 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     await cleanUp(options.record).catch(() => undefined); // no supervisor is left to kill the programs
   };
 
-  for (let start = 1; live === null; start++) {
+  for (let start = 1; supervisor === null; start++) {
     try {
       // oxlint-disable-next-line no-await-in-loop -- one supervisor at a time
-      live = await launch();
+      supervisor = await launch();
     } catch (cause) {
       if (start >= STARTS_MAX) throw cause;
     }
   }
   ready = Promise.resolve();
-  const { cleaned } = live;
+  const { cleaned } = supervisor;
 
   const exec: Exec = async (argv, given) => {
     const began = performance.now();
@@ -313,8 +317,8 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     if (closing || fatalError !== '') return failure('not-started', closing ? 'the process supervisor is closed' : fatalError);
     if (given.signal?.aborted === true) return { ...failure('cancelled', ''), retryable: false };
     const { signal, onStdout, onStderr, label = argv[0] ?? '', ...rest } = given;
-    next += 1;
-    const id = next;
+    lastRequestId += 1;
+    const id = lastRequestId;
     const frame = jsonFrame({
       verb: 'start',
       id,
@@ -334,10 +338,10 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     signal?.addEventListener('abort', cancel, { once: true });
     const deadlineMs = given.timeoutMs + (options.graceMs ?? GRACE_MS) + UNRESPONSIVE_MS;
     // Kills a stuck supervisor, whose successor then kills its programs.
-    const watchdog = setTimeout(() => live?.child.kill('SIGKILL'), deadlineMs);
+    const watchdog = setTimeout(() => supervisor?.child.kill('SIGKILL'), deadlineMs);
     const result = await new Promise<ExecResult>((resolve) => {
       pending.set(id, { options: given, stdout: [], stderr: [], began, started: false, owed: 0, resolve });
-      live?.channel.write(frame);
+      supervisor?.channel.write(frame);
     });
     clearTimeout(watchdog);
     signal?.removeEventListener('abort', cancel);
@@ -346,9 +350,9 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
 
   const query = async <T>(verb: 'status' | 'halt', fallback: T): Promise<T> => {
     await ready;
-    if (live === null) return fallback;
-    next += 1;
-    const request = next;
+    if (supervisor === null) return fallback;
+    lastRequestId += 1;
+    const request = lastRequestId;
     return new Promise<T>((resolve) => {
       replyHandlers.set(request, (value) => resolve((value as T | null) ?? fallback));
       send({ verb, request });
@@ -360,7 +364,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     socket,
     cleaned,
     get pid() {
-      return live?.child.pid ?? 0;
+      return supervisor?.child.pid ?? 0;
     },
     get halted() {
       return halted;
@@ -373,8 +377,8 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     async close() {
       await ready;
       closing = true;
-      if (live === null) return;
-      const { child } = live;
+      if (supervisor === null) return;
+      const { child } = supervisor;
       const gone = new Promise<void>((resolve) => void child.once('exit', () => resolve()));
       if (child.exitCode === null && child.signalCode === null) {
         send({ verb: 'close' });

@@ -118,7 +118,7 @@ function resolveExecutable(request: StartRequest): Command {
 }
 
 /** Returns the content of the login files that the program is expected to refresh, as one string to compare. */
-function readLogins({ refresh }: StartRequest): string {
+function readLoginFiles({ refresh }: StartRequest): string {
   return JSON.stringify(
     refresh?.files.map((file) => {
       try {
@@ -143,31 +143,31 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   // The leader's start time, which distinguishes it from a later process with the same pid. Empty until it is known.
   let start = '';
   // Why the supervisor stopped the program or could not start it. Null if neither happened. The first reason wins.
-  let why: ExecutionOutcome['ended'] | null = null;
+  let stopReason: ExecutionOutcome['ended'] | null = null;
   let error = '';
   let retryable = false;
   // The resource limit that was exceeded, if any.
   let over: ExecutionOutcome['over'];
   let watched: WatchedProgram | null = null;
   let credit = CREDIT_BYTES;
-  let ran = !isSandboxed(request); // true once any sandbox is ready, which it reports on fd 3
+  let isSandboxReady = !isSandboxed(request); // true once any sandbox is ready, which it reports on fd 3
   let finished = false;
   /** Cleans up what the sandbox keeps outside its namespaces, and returns a description of any failure. */
-  let release: (() => string) | undefined;
+  let releaseSandbox: (() => string) | undefined;
   // A warning to append to the program's stderr.
-  let note = '';
+  let warning = '';
   const timers = new Set<NodeJS.Timeout>();
-  const after = (ms: number, run: () => void): void => void timers.add(setTimeout(run, ms));
+  const runAfter = (ms: number, run: () => void): void => void timers.add(setTimeout(run, ms));
 
-  const loginsAtStart = readLogins(request);
+  const loginsAtStart = readLoginFiles(request);
   // A refresh is in progress while its lock file (`turn`) exists and the login files are still unchanged.
   const isRefreshing = (): boolean =>
     request.refresh !== undefined &&
     leader !== 0 &&
-    ran &&
+    isSandboxReady &&
     !exited &&
     existsSync(request.refresh.turn) &&
-    readLogins(request) === loginsAtStart;
+    readLoginFiles(request) === loginsAtStart;
 
   const resume = (): void => output.forEach((stream) => stream.resume());
 
@@ -176,13 +176,13 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     if (finished) return;
     for (const timer of timers) clearTimeout(timer);
     if (watched !== null) context.allowances.remove(watched);
-    const problems = [note, release?.() ?? ''].filter((text) => text !== '');
-    release = undefined;
-    if (ran) for (const text of problems) stderr.add(Buffer.from(`skein: ${text}\n`));
+    const problems = [warning, releaseSandbox?.() ?? ''].filter((text) => text !== '');
+    releaseSandbox = undefined;
+    if (isSandboxReady) for (const text of problems) stderr.add(Buffer.from(`skein: ${text}\n`));
     const [out, err] = [stdout.take(), stderr.take()];
-    if (why === null && !ran) {
-      if (tries < SETUP_ATTEMPTS_MAX) return again();
-      why = 'not-started';
+    if (stopReason === null && !isSandboxReady) {
+      if (tries < SETUP_ATTEMPTS_MAX) return retrySetup();
+      stopReason = 'not-started';
       retryable = true;
       error = `${request.argv[0]}: its sandbox could not be set up: ${err.toString('utf8', 0, COMMAND_CHARACTERS_MAX).trim()}`;
     }
@@ -190,7 +190,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     if (start !== '') context.record.end(context.execution);
     context.ended(
       {
-        ended: why ?? (signalName === null ? 'exit' : 'signal'),
+        ended: stopReason ?? (signalName === null ? 'exit' : 'signal'),
         exitCode,
         signalName,
         truncated: stdout.truncated || stderr.truncated,
@@ -204,7 +204,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     );
   };
   const notStarted = (text: string): void => {
-    why = 'not-started';
+    stopReason = 'not-started';
     error = text;
     finish(null, null);
   };
@@ -227,23 +227,23 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       if (credit > 0) resume();
     },
     stop(reason) {
-      why ??= reason;
+      stopReason ??= reason;
       if (leader === 0) return;
       const signal = request.stopSignal ?? 'SIGTERM';
       if (!inNamespace(request)) signalProcessGroup(signal);
-      else if (ran) signalMembers(leader, signal);
+      else if (isSandboxReady) signalMembers(leader, signal);
       else signalProcessGroup('SIGKILL'); // the sandbox is still being set up
-      after(context.graceMs, () => signalProcessGroup('SIGKILL'));
+      runAfter(context.graceMs, () => signalProcessGroup('SIGKILL'));
     },
     kill(reason, text = '', retry = false) {
-      if (why === null) error = text;
-      why ??= reason;
+      if (stopReason === null) error = text;
+      stopReason ??= reason;
       retryable ||= retry;
       signalProcessGroup('SIGKILL');
     },
     async interrupt(text) {
-      if (why === null) error = text;
-      why ??= 'cancelled';
+      if (stopReason === null) error = text;
+      stopReason ??= 'cancelled';
       retryable = true;
       const deadline = performance.now() + REFRESH_MS_MAX;
       // oxlint-disable-next-line no-await-in-loop -- waits for another process
@@ -251,16 +251,16 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       signalProcessGroup('SIGKILL');
     },
     abandon() {
-      release?.();
-      release = undefined;
+      releaseSandbox?.();
+      releaseSandbox = undefined;
     },
   };
 
   const collectOutput =
-    (kept: HeadTailBuffer, stream: Readable, live: number | null) =>
+    (buffer: HeadTailBuffer, stream: Readable, live: number | null) =>
     (chunk: Buffer): void => {
-      kept.add(chunk);
-      if (stdout.total + stderr.total > request.outputBytesMax && why === null) self.kill('output-limit');
+      buffer.add(chunk);
+      if (stdout.total + stderr.total > request.outputBytesMax && stopReason === null) self.kill('output-limit');
       if (live === null) return;
       context.live(live, chunk);
       credit -= chunk.length;
@@ -276,13 +276,13 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     const argv = [command.path, ...request.argv.slice(1)];
     const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SETUP_ATTEMPTS_MAX);
     if (!wrapped.ok) return notStarted(wrapped.why);
-    ({ release } = wrapped);
-    if (why !== null) return finish(null, null); // stopped before a process was started
+    ({ release: releaseSandbox } = wrapped);
+    if (stopReason !== null) return finish(null, null); // stopped before a process was started
     const env = { ...request.env, SKEIN_RUN: context.run, [MARKER]: context.execution };
     const { cwd, stdin } = request;
     // Skein's own git commands (`plumbing`) run in a reusable shell if they have no sandbox, which is cheaper than a spawn.
     const pooled =
-      request.plumbing === true && ran
+      request.plumbing === true && isSandboxReady
         ? await (await shellPool()).holdInShell({ argv, cwd, env, stdin, execution: context.execution }, context.pipes)
         : null;
     const held = pooled ?? (await spawnHeld(wrapped.argv, env));
@@ -298,7 +298,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     for (const stream of output) stream.on('error', () => undefined); // the exit status reports any failure
     void held.ended.then(async ([exitCode, signalName]) => {
       exited = true;
-      const isClean = (): boolean => pooled !== null && why === null && signalName === null;
+      const isClean = (): boolean => pooled !== null && stopReason === null && signalName === null;
       if (!isClean()) signalProcessGroup('SIGKILL'); // the leader has exited, so kill whatever it left behind
       await cleanUpAndDrain(drained);
       if (isClean() && output.every((stream) => stream.readableEnded)) pooled!.reuse();
@@ -315,10 +315,10 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     }
     const text = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
     context.record.add({ execution: context.execution, pid, start, label: request.label, command: text });
-    if (why !== null) return void signalProcessGroup('SIGKILL'); // stopped while it was held
+    if (stopReason !== null) return void signalProcessGroup('SIGKILL'); // stopped while it was held
     await context.started(); // tell the host first, so that a program it believes not started has certainly never run
-    if (why !== null) return void signalProcessGroup('SIGKILL');
-    after(request.timeoutMs, () => self.stop('timed-out'));
+    if (stopReason !== null) return void signalProcessGroup('SIGKILL');
+    runAfter(request.timeoutMs, () => self.stop('timed-out'));
     const { accounts = [] } = request;
     if (accounts.length > 0) {
       watched = {
@@ -326,7 +326,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
         execution: context.execution,
         accounts,
         over: (found, shared) => {
-          if (why !== null) return;
+          if (stopReason !== null) return;
           over = found;
           const { scope, who, what, used, max } = found;
           const reason = `${scope} ${who} is over its limit: ${what} ${used} of ${max}`;
@@ -349,7 +349,12 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     try {
       child = spawn(
         '/bin/sh',
-        ['-c', markCommand(context.execution) + (ran ? WAIT_FOR_RELEASE : WAIT_FOR_RELEASE_IN_SANDBOX), 'skein-held', ...argv],
+        [
+          '-c',
+          markCommand(context.execution) + (isSandboxReady ? WAIT_FOR_RELEASE : WAIT_FOR_RELEASE_IN_SANDBOX),
+          'skein-held',
+          ...argv,
+        ],
         {
           cwd: request.cwd,
           env,
@@ -367,7 +372,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     }
     if (child.pid === undefined) throw (await once(child, 'error'))[0];
     const gate = child.stdio[3] as Duplex;
-    gate.on('data', () => (ran = true));
+    gate.on('data', () => (isSandboxReady = true));
     child.stdin?.on('error', () => undefined); // the exit status reports any failure
     return {
       pid: child.pid,
@@ -386,7 +391,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
    */
   const cleanUpAndDrain = async (drained: Promise<unknown>): Promise<void> => {
     resume();
-    after(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));
+    runAfter(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));
     if (!inNamespace(request) && request.plumbing !== true) await killMarked(new Set([context.execution]));
     await drained;
   };
@@ -398,12 +403,12 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       notStarted(`${request.argv[0]}: ${cause instanceof Error ? cause.message : String(cause)}`);
     });
   /** Retries after the sandbox setup failed, usually because the machine's mounts changed. The program has not run yet. */
-  const again = (): void => {
+  const retrySetup = (): void => {
     context.record.end(context.execution);
     start = '';
     if (tries === SETUP_ATTEMPTS_MAX - 1) {
       const cause = stderr.take().toString('utf8', 0, COMMAND_CHARACTERS_MAX).trim().split('\n')[0];
-      note = `the sandbox has no writable layers, so dependencies, caches and HOME were read-only: ${cause}`;
+      warning = `the sandbox has no writable layers, so dependencies, caches and HOME were read-only: ${cause}`;
     }
     stdout = new HeadTailBuffer(request.keepBytes);
     stderr = new HeadTailBuffer(request.keepBytes);

@@ -33,19 +33,19 @@ export interface SupervisorSettings {
 
 const REQUEST_BYTES_MAX = 4_096; // per line on the control socket, which has only two short commands
 const settings = JSON.parse(process.argv[2]!) as SupervisorSettings;
-const token = randomBytes(6).toString('hex'); // a random prefix that makes execution ids unique across hosts, runs and restarts
+const executionIdPrefix = randomBytes(6).toString('hex'); // a random prefix that makes execution ids unique across hosts, runs and restarts
 const host = new Socket({ fd: 3 });
 const executions = new Map<number, Execution>();
 /** Enforces limits on the programs' memory, processes and open files. */
 const allowances = new AllowanceWatch();
 let halted = settings.halted;
-let haltedBy = 'halted: resume the run to start it again';
+let haltReason = 'halted: resume the run to start it again';
 let watch: HaltWatch | null = null;
 /** Active halts that cover only some of the programs, by halt id. */
 const partialHalts = new Map<string, { readonly scope: string; readonly why: string }>();
 let closing = false;
 /** The inode of the control socket that this supervisor created. */
-let inode: number | null = null;
+let socketInode: number | null = null;
 lowerPriority(0); // below the host, whose event loop must keep running, but above the programs
 
 const sendToHost = (message: ToHost): void => void (host.writable && host.write(jsonFrame(message)));
@@ -68,9 +68,9 @@ function haltOnUnreadableRecord(why: string): void {
 }
 
 /** Kills all programs and refuses new ones. Returns the number of programs that were running. */
-function halt(why: string = haltedBy): number {
+function halt(why: string = haltReason): number {
   halted = true;
-  haltedBy = why;
+  haltReason = why;
   const killed = executions.size;
   void interruptAll(why);
   sendToHost({ verb: 'halted', killed, why });
@@ -98,7 +98,7 @@ function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): stri
 function findHaltReason(scopes: readonly string[]): string | null {
   // Read the halt record again, in case a partial halt has just been lifted.
   if (partialHalts.size > 0) watch?.look();
-  if (halted) return haltedBy;
+  if (halted) return haltReason;
   const all = withAncestors(scopes);
   for (const { scope, why } of partialHalts.values()) if (all.includes(scope)) return why;
   return null;
@@ -113,12 +113,12 @@ function shutDown(): void {
   if (closing) return;
   closing = true;
   // Every process inherits a mark with its execution's id, by which `killMarked` finds those that left their process group.
-  const marks = new Set([...executions.values()].map((execution) => execution.execution));
+  const executionIds = new Set([...executions.values()].map((execution) => execution.execution));
   const interrupted = interruptAll('the host process has exited');
   // Remove the control socket only if it is still ours. A successor may have replaced it.
-  if (inode !== null && readInode(settings.socket) === inode) rmSync(settings.socket, { force: true });
+  if (socketInode !== null && readInode(settings.socket) === socketInode) rmSync(settings.socket, { force: true });
   rmSync(pipes, { recursive: true, force: true });
-  const ended = marks.size > 0 ? interrupted.then(() => killMarked(marks)) : Promise.resolve();
+  const ended = executionIds.size > 0 ? interrupted.then(() => killMarked(executionIds)) : Promise.resolve();
   void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => {
     try {
       for (const execution of executions.values()) execution.abandon();
@@ -130,7 +130,7 @@ function shutDown(): void {
 
 async function status(): Promise<SupervisorStatus> {
   const all = [...executions.values()].filter((execution) => execution.start !== '');
-  const uses = await measureUsage(all);
+  const usageByPid = await measureUsage(all);
   return {
     pid: process.pid,
     run: settings.run,
@@ -142,7 +142,7 @@ async function status(): Promise<SupervisorStatus> {
       label: execution.request.label,
       command: execution.request.argv.join(' '),
       runningMs: execution.runningMs,
-      rssBytes: uses.get(execution.pid)?.memory ?? 0,
+      rssBytes: usageByPid.get(execution.pid)?.memory ?? 0,
     })),
   };
 }
@@ -182,7 +182,7 @@ function onRequest(message: ToSupervisor): void {
         id,
         startExecution(message, {
           run: settings.run,
-          execution: `${token}-${id}`,
+          execution: `${executionIdPrefix}-${id}`,
           record,
           pipes,
           graceMs: settings.graceMs,
@@ -261,7 +261,7 @@ mkdirSync(dirname(settings.socket), { recursive: true, mode: 0o700 });
 rmSync(settings.socket, { force: true });
 control.listen(settings.socket, () => {
   chmodSync(settings.socket, 0o600);
-  inode = readInode(settings.socket);
+  socketInode = readInode(settings.socket);
   // Read the halt record before reporting ready, so that nothing starts under an existing halt. The watch calls `over` when a
   // halt has ended, and `blind` when it can no longer tell whether there is one.
   if (settings.halt !== undefined)

@@ -54,7 +54,7 @@ export function mountPlan(
   const home = existing(sandbox.home === undefined ? [] : [sandbox.home]).filter(
     (path) => !writable.some((directory) => within(path, directory)),
   );
-  const granted = (sandbox.sockets ?? []).flatMap(pathVariants);
+  const grantedSockets = (sandbox.sockets ?? []).flatMap(pathVariants);
   const readable = [...(sandbox.readable ?? []), ...KEPT_IN_RUN, '/etc/resolv.conf'].flatMap(pathVariants);
   const wanted: RequestedMount[] = [
     ...extra.filter((entry) => !isPassedThrough(entry)),
@@ -67,32 +67,33 @@ export function mountPlan(
   ];
   // Requests that apply only if a condition on their parent entry holds.
   const conditional = new Map<RequestedMount, (parent: PlannedMount | undefined) => boolean>();
-  const add = (entry: RequestedMount, when: (parent: PlannedMount | undefined) => boolean): void => {
+  const addConditional = (entry: RequestedMount, when: (parent: PlannedMount | undefined) => boolean): void => {
     wanted.push(entry);
     conditional.set(entry, when);
   };
   const readOnlyMount = (path: string): RequestedMount => ({ kind: 'read-only', path, source: realPath(path) ?? path });
   // Bind a real path again wherever its parent entry would mask it. An empty parent masks everything. An overlay masks sockets,
   // which cannot be reached through it, and the machine's mounts below its directory.
-  for (const path of granted) add(readOnlyMount(path), (parent) => isEmpty(parent) || parent?.kind === 'layer');
+  for (const path of grantedSockets)
+    addConditional(readOnlyMount(path), (parent) => isEmptyMount(parent) || parent?.kind === 'layer');
   for (const { path } of mounts.filter((mount) => mount.reachable))
-    add(readOnlyMount(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
-  for (const path of new Set(readable)) add(readOnlyMount(path), isEmpty);
+    addConditional(readOnlyMount(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
+  for (const path of new Set(readable)) addConditional(readOnlyMount(path), isEmptyMount);
   // Hide the machine's other sockets, because a read-only mount does not prevent connecting to them.
   for (const path of listeningSockets()) {
-    if (granted.includes(path) || within(path, '/tmp') || RESOLVERS.some((resolver) => within(path, resolver))) continue;
-    add({ kind: 'hidden', path }, (parent) => parent === undefined || parent.kind === 'read-only');
+    if (grantedSockets.includes(path) || within(path, '/tmp') || RESOLVERS.some((resolver) => within(path, resolver))) continue;
+    addConditional({ kind: 'hidden', path }, (parent) => parent === undefined || parent.kind === 'read-only');
   }
 
   const plan = new Map<string, PlannedMount>();
   const decided = new Set<string>();
-  const above = (path: string): PlannedMount | undefined =>
-    path === '/' ? undefined : (plan.get(dirname(path)) ?? above(dirname(path)));
+  const nearestEntryAbove = (path: string): PlannedMount | undefined =>
+    path === '/' ? undefined : (plan.get(dirname(path)) ?? nearestEntryAbove(dirname(path)));
   // Shorter paths come first, so that each entry's parent is already decided.
   for (const requested of wanted.toSorted((a, b) => a.path.length - b.path.length)) {
     const { path } = requested;
     if (decided.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
-    const parent = above(path);
+    const parent = nearestEntryAbove(path);
     const entry = requested.kind === 'layer' && !layers ? readOnlyMount(path) : requested;
     const applies = conditional.get(requested)?.(parent);
     if (applies === false) continue;
@@ -110,7 +111,7 @@ export function mountPlan(
 }
 
 const isPassedThrough = (entry: RequestedMount): boolean => entry.kind === 'writable' && entry.source === entry.path;
-const isEmpty = (entry: PlannedMount | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
+const isEmptyMount = (entry: PlannedMount | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
 
 /** Whether the entry needs a mount of its own. It does not if the program would see the same thing through the parent entry. */
 function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): boolean {
@@ -122,7 +123,7 @@ function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): bo
     case 'layer':
       return parent?.kind !== 'layer' || entry.cache !== undefined;
     case 'hidden':
-      return !isEmpty(parent);
+      return !isEmptyMount(parent);
     case 'temp':
       return true;
   }
@@ -135,6 +136,6 @@ function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): bo
 function pathVariants(path: string): string[] {
   const real = path.startsWith('/') ? realPath(path) : null;
   if (real === null) return [];
-  const named = resolve(path).replace(/^\/var\/run\//, '/run/');
-  return named !== real && (within(named, '/tmp') || within(named, '/run')) ? [real, named] : [real];
+  const givenPath = resolve(path).replace(/^\/var\/run\//, '/run/');
+  return givenPath !== real && (within(givenPath, '/tmp') || within(givenPath, '/run')) ? [real, givenPath] : [real];
 }

@@ -33,9 +33,9 @@ export function parseMountInfo(mountinfo: string): Mount[] {
   const reachable = (mount: Mount): boolean => {
     let at = root;
     while (at !== undefined) {
-      const over = children.get(at.id)?.filter((child) => child !== root && within(mount.path, child.path)) ?? [];
-      if (over.length === 0) return at === mount;
-      at = over.reduce((first, child) => (child.path.length < first.path.length ? child : first));
+      const coveringMounts = children.get(at.id)?.filter((child) => child !== root && within(mount.path, child.path)) ?? [];
+      if (coveringMounts.length === 0) return at === mount;
+      at = coveringMounts.reduce((first, child) => (child.path.length < first.path.length ? child : first));
     }
     return false;
   };

@@ -22,18 +22,18 @@ export function openPipe(path: string): OutputPipe {
 
 type Paths = readonly [string, string];
 
-const STOCK = 8; // pairs of pipes created in advance by one `mkfifo` call, which costs as much as starting a program
-const stock: Paths[] = [];
-let making: Promise<void> | null = null;
+const PAIRS_PER_BATCH = 8; // pairs of pipes created in advance by one `mkfifo` call, which costs as much as starting a program
+const sparePairs: Paths[] = [];
+let pendingRestock: Promise<void> | null = null;
 
 /** Returns pipes for stdout and stderr, created in `directory`. Returns null if they are unnecessary or cannot be created. */
 export async function outputPipes(directory: string): Promise<readonly [OutputPipe, OutputPipe] | null> {
   if (process.platform !== 'linux') return null;
-  if (stock.length === 0) await (making ?? restock(directory));
-  const paths = stock.pop();
+  if (sparePairs.length === 0) await (pendingRestock ?? restock(directory));
+  const paths = sparePairs.pop();
   if (paths === undefined) return null;
   // Refills in the background; a failure affects only the next caller.
-  if (stock.length === 0) restock(directory).catch(() => undefined);
+  if (sparePairs.length === 0) restock(directory).catch(() => undefined);
   try {
     return [openPipe(paths[0]), openPipe(paths[1])];
   } finally {
@@ -42,17 +42,17 @@ export async function outputPipes(directory: string): Promise<readonly [OutputPi
 }
 
 function restock(parent: string): Promise<void> {
-  making ??= createFifos(parent).finally(() => (making = null));
-  return making;
+  pendingRestock ??= createFifos(parent).finally(() => (pendingRestock = null));
+  return pendingRestock;
 }
 
 async function createFifos(parent: string): Promise<void> {
   const directory = mkdtempSync(join(parent, 'p-'));
-  const pairs = Array.from({ length: STOCK }, (_, i): Paths => [join(directory, `${i}-1`), join(directory, `${i}-2`)]);
+  const pairs = Array.from({ length: PAIRS_PER_BATCH }, (_, i): Paths => [join(directory, `${i}-1`), join(directory, `${i}-2`)]);
   const made = await new Promise<boolean>((resolve) => {
     execFile('mkfifo', ['-m', '600', ...pairs.flat()], (error) => resolve(error === null));
   });
-  if (made) stock.push(...pairs);
+  if (made) sparePairs.push(...pairs);
   else rmSync(directory, { recursive: true, force: true });
 }
 

@@ -25,7 +25,7 @@ const PROBE_MS_MAX = 20_000; // it normally takes 30 ms, but a busy machine must
 
 // Tests of file access. `$1` is the probe's directory, in which `in` is the workspace and `out` is outside it. The tests use
 // shell builtins, because starting one process would cost more than all of them together.
-const FILES = `
+const FILE_TESTS = `
 true >"$1/in/written" || fail "the workspace is not writable"
 read -r text <"$1/out/shown" || fail "files outside the workspace cannot be read"
 true 2>/dev/null >"$1/out/written" && fail "paths outside the workspace are writable"
@@ -33,21 +33,21 @@ true 2>/dev/null >>"$1/out/shown" && fail "files outside the workspace are writa
 read -r text 2>/dev/null <"$1/out/secret" && fail "a hidden file is readable"
 read -r text 2>/dev/null <"$1/out/secrets/secret" && fail "a hidden directory is readable"
 echo x >/dev/null || fail "no /dev/null"`;
-const LAYERS = 'true >"$1/home/written" || fail "cannot write to its home"';
+const OVERLAY_TEST = 'true >"$1/home/written" || fail "cannot write to its home"';
 /**
  * Tests that the program has no Linux capabilities, with which it could undo the mounts, and cannot change kernel settings. The
  * setting is only opened for writing, and never changed.
  */
-const PRIVILEGES = `
+const PRIVILEGE_TESTS = `
 while read -r key value; do case $key in CapEff:|CapPrm:) [ "$value" = 0000000000000000 ] || fail "keeps capabilities";; esac; done </proc/self/status
 true 2>/dev/null >>/proc/sys/vm/swappiness && fail "can change the kernel"`;
 /** Tests network isolation on Linux. `$2` identifies the machine's network namespace. */
-const NAMESPACE = 'net=$(readlink /proc/self/ns/net) && [ "$net" != "$2" ] || fail "shares the network of the machine"';
+const NAMESPACE_TEST = 'net=$(readlink /proc/self/ns/net) && [ "$net" != "$2" ] || fail "shares the network of the machine"';
 /**
  * Tests network isolation on macOS. Its sandbox (Seatbelt) has one filter for all sockets, so a Unix socket suffices for the
  * test. `$2` is a socket that the probe listens on, and `$3` is the Node executable.
  */
-const SOCKET = `"$3" -e 'net.connect(process.argv[1], () => process.exit(1)).on("error", () => {})' "$2" || fail "can connect to a socket outside"`;
+const SOCKET_TEST = `"$3" -e 'net.connect(process.argv[1], () => process.exit(1)).on("error", () => {})' "$2" || fail "can connect to a socket outside"`;
 
 /** Returns why the backend fails to confine a program, or '' if it passes. */
 export async function probe({ mode, layers, parent, launcher }: Probe): Promise<string> {
@@ -64,8 +64,8 @@ export async function probe({ mode, layers, parent, launcher }: Probe): Promise<
     else ({ path: network, close: closeSocket } = await listen());
     const tests = [
       'fail() { echo "$1"; exit 1; }',
-      ...(mode === 'full' ? [FILES, layers ? LAYERS : '', isLinux ? PRIVILEGES : ''] : []),
-      isLinux ? NAMESPACE : SOCKET,
+      ...(mode === 'full' ? [FILE_TESTS, layers ? OVERLAY_TEST : '', isLinux ? PRIVILEGE_TESTS : ''] : []),
+      isLinux ? NAMESPACE_TEST : SOCKET_TEST,
       'echo held',
     ];
     const hidden = [at('out/secret'), at('out/secrets')];

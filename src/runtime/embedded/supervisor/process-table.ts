@@ -113,7 +113,7 @@ function readMark(pid: number): string | null {
   return /^Max file locks +(\d{15}) /m.exec(read('limits'))?.[1] ?? markIn(read('environ'));
 }
 
-interface Row {
+interface ProcessRow {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
@@ -130,7 +130,7 @@ interface Row {
 let previousScan: ReadonlyMap<number, { readonly start: string; readonly mark: string | null }> = new Map();
 
 /** Lists all processes. `withMarks` matters only on macOS, where reading the marks takes longer than everything else. */
-async function listProcesses(withMarks: boolean): Promise<Row[]> {
+async function listProcesses(withMarks: boolean): Promise<ProcessRow[]> {
   if (hasProc) {
     return readdirSync('/proc').flatMap((name) => {
       const pid = Number(name);
@@ -164,12 +164,12 @@ async function findMarkedProcesses(
   marks: ReadonlySet<string>,
   leaders: ReadonlyMap<number, string>,
   withMarks: boolean,
-): Promise<readonly (Row & { readonly owner: string })[]> {
+): Promise<readonly (ProcessRow & { readonly owner: string })[]> {
   const rows = await listProcesses(withMarks);
   const byPid = new Map(rows.map((row) => [row.pid, row]));
-  const findOwner = (row: Row): string | null => {
-    const visited = new Set<Row>(); // the table changes while it is read, so parent links may form a cycle
-    for (let at: Row | undefined = row; at !== undefined && !visited.has(at); at = byPid.get(at.parent)) {
+  const findOwner = (row: ProcessRow): string | null => {
+    const visited = new Set<ProcessRow>(); // the table changes while it is read, so parent links may form a cycle
+    for (let at: ProcessRow | undefined = row; at !== undefined && !visited.has(at); at = byPid.get(at.parent)) {
       if (at.mark !== null && marks.has(at.mark)) return at.mark;
       const groupMark = leaders.get(at.group);
       if (groupMark !== undefined) return groupMark;
@@ -179,7 +179,7 @@ async function findMarkedProcesses(
   };
   const owned = rows.map((row) => ({ ...row, owner: findOwner(row) }));
   previousScan = new Map(owned.map(({ pid, start, mark, owner }) => [pid, { start, mark: mark ?? owner }]));
-  return owned.filter((row): row is Row & { owner: string } => row.owner !== null);
+  return owned.filter((row): row is ProcessRow & { owner: string } => row.owner !== null);
 }
 
 /** Kills every process of these executions. Resolves with their number once they have exited. */
@@ -245,17 +245,17 @@ export async function measureUsage(
   withFiles = false,
 ): Promise<Map<number, ResourceUsage>> {
   const leaders = new Map(programs.map(({ pid, execution }) => [pid, executionMark(execution)]));
-  const uses = new Map(programs.map(({ pid }) => [pid, { memory: 0, processes: 0, files: 0 }]));
+  const usageByPid = new Map(programs.map(({ pid }) => [pid, { memory: 0, processes: 0, files: 0 }]));
   const byMark = new Map(Array.from(leaders, ([pid, mark]) => [mark, pid]));
   for (const { pid, parent, bytes, owner } of await findMarkedProcesses(new Set(byMark.keys()), leaders, false)) {
     const leader = byMark.get(owner)!;
-    const sum = uses.get(leader)!;
+    const sum = usageByPid.get(leader)!;
     // The leader may stay outside the sandbox that it sets up, so read the tmpfs through its child.
     sum.memory += bytes + (parent === leader ? tmpfsBytes(pid) : 0);
     sum.processes += 1;
     if (withFiles) sum.files += openFiles(pid);
   }
-  return uses;
+  return usageByPid;
 }
 
 const NICE_MAX = 19;

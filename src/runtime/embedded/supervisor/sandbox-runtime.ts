@@ -77,14 +77,14 @@ function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): Sand
   const isLinux = process.platform === 'linux';
   const writable = sandbox.writable.map((path) => realpathSync.native(path));
   const sockets = existing(sandbox.sockets);
-  const isOwn = (path: string): boolean => writable.some((directory) => within(path, directory));
+  const isWritable = (path: string): boolean => writable.some((directory) => within(path, directory));
   const secrets = existing(sandbox.hidden);
   const isExposed = (path: string): boolean => ![...sockets, ...writable, ...secrets].some((above) => within(path, above));
-  const services = isLinux ? listeningSockets().filter(isExposed) : [];
-  const shown = [...existing(sandbox.readable), ...sockets, ...writable];
-  const hidden = [...secrets, ...services].filter((path) => !writable.includes(path));
-  const unrequested = defaults.filter(
-    (path) => !within(path, '/dev') && !isOwn(path) && !writable.some((own) => within(own, path)),
+  const exposedSockets = isLinux ? listeningSockets().filter(isExposed) : [];
+  const visiblePaths = [...existing(sandbox.readable), ...sockets, ...writable];
+  const hidden = [...secrets, ...exposedSockets].filter((path) => !writable.includes(path));
+  const unrequestedWritablePaths = defaults.filter(
+    (path) => !within(path, '/dev') && !isWritable(path) && !writable.some((own) => within(own, path)),
   );
   const config = {
     network: {
@@ -98,9 +98,9 @@ function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): Sand
     filesystem: {
       disabled: sandbox.mode !== 'full',
       denyRead: literal(hidden),
-      allowRead: literal(shown.filter((path) => !hidden.includes(path) && hidden.some((above) => within(path, above)))),
+      allowRead: literal(visiblePaths.filter((path) => !hidden.includes(path) && hidden.some((above) => within(path, above)))),
       allowWrite: literal(writable),
-      denyWrite: literal([...(sandbox.preserved ?? []), ...existing(sandbox.preserved), ...unrequested]),
+      denyWrite: literal([...(sandbox.preserved ?? []), ...existing(sandbox.preserved), ...unrequestedWritablePaths]),
     },
     allowPty: true,
     allowGitConfig: true,

@@ -116,8 +116,8 @@ export async function sandboxed(
     const launcherArguments = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay);
     isWrapped = true;
     const file = preservation === undefined ? undefined : sandbox.privateFile;
-    const writing = file === undefined ? [] : ['/bin/sh', '-c', WRITE_THEN_START, 'sh', file.path, file.text];
-    return { ok: true, argv: [...launcherArguments, ...writing, ...argv], release };
+    const writeFileArguments = file === undefined ? [] : ['/bin/sh', '-c', WRITE_THEN_START, 'sh', file.path, file.text];
+    return { ok: true, argv: [...launcherArguments, ...writeFileArguments, ...argv], release };
   } catch (cause) {
     release();
     return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // for example, a writable directory does not exist
@@ -132,13 +132,13 @@ async function wrap(
   relay?: PortRelay,
 ): Promise<string[]> {
   const full = sandbox.mode === 'full';
-  const own = fixtures();
+  const fixturesPath = fixtures();
   const prelude = relay?.prelude ?? '';
-  const hidden = [...(sandbox.hidden ?? []), join(own, 'views'), socketHome(), process.env.XDG_RUNTIME_DIR ?? ''];
+  const hidden = [...(sandbox.hidden ?? []), join(fixturesPath, 'views'), socketHome(), process.env.XDG_RUNTIME_DIR ?? ''];
   if (backend.kind === 'sandbox-runtime') return backend.launcher({ ...sandbox, hidden }, prelude);
   const mounts = full ? parseMountInfo(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
   const plan = full ? mountPlan({ ...sandbox, hidden }, preservation?.mounts ?? [], mounts, backend.layers) : [];
-  return sandboxLauncher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude });
+  return sandboxLauncher(backend, { cwd, sandbox, plan, mounts, fixtures: fixturesPath, prelude });
 }
 
 /**
@@ -216,11 +216,11 @@ async function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']
 async function probeSandboxRuntime(): Promise<ProbeResult> {
   const { loadSandboxRuntime } = await import('./sandbox-runtime.ts');
   const backend = await loadSandboxRuntime().catch((cause: unknown) => (cause as Error).message);
-  const absent = (why: string): ProbeResult => ({ mode: 'none', why: `sandbox-runtime: ${why}` });
-  if (typeof backend === 'string') return absent(backend);
+  const unavailable = (why: string): ProbeResult => ({ mode: 'none', why: `sandbox-runtime: ${why}` });
+  if (typeof backend === 'string') return unavailable(backend);
   const failure = await tryBackend(backend, 'full');
   backend.release();
-  return failure === '' ? { mode: 'full', why: RUNTIME_LIMITS, backend } : absent(failure);
+  return failure === '' ? { mode: 'full', why: RUNTIME_LIMITS, backend } : unavailable(failure);
 }
 
 const NO_LOOPBACK = 'no `ip`, `ifconfig` or `busybox` here: without network, local servers cannot be reached either';
@@ -235,27 +235,27 @@ const RUNTIME_LIMITS =
  * `SKEIN_SANDBOX_BACKEND` restricts the choice.
  */
 async function probeBackends(): Promise<ProbeResult> {
-  const only = process.env.SKEIN_SANDBOX_BACKEND ?? '';
-  if (process.platform === 'darwin' || only === 'sandbox-runtime') return probeSandboxRuntime();
+  const requestedBackend = process.env.SKEIN_SANDBOX_BACKEND ?? '';
+  if (process.platform === 'darwin' || requestedBackend === 'sandbox-runtime') return probeSandboxRuntime();
   if (process.platform !== 'linux') return { mode: 'none', why: `no sandbox on ${process.platform}` };
   const needed = ['setpriv', 'unshare', 'mount', 'mkdir', 'grep'];
   const tools = Object.fromEntries(
     [...needed, 'bwrap'].flatMap((name) => [[name, findTool(name)]].filter((pair): pair is [string, string] => pair[1] !== null)),
   );
-  const lo = [
+  const loopbackTool = [
     [findTool('ip'), 'link set lo up'],
     [findTool('ifconfig'), 'lo up'],
     [findTool('busybox'), 'ip link set lo up'],
   ].find(([path]) => path !== null);
-  const loopback = lo === undefined ? '' : lo.join(' ');
-  const missing = (only === 'bwrap' ? ['bwrap'] : needed).filter((name) => tools[name] === undefined);
+  const loopback = loopbackTool === undefined ? '' : loopbackTool.join(' ');
+  const missing = (requestedBackend === 'bwrap' ? ['bwrap'] : needed).filter((name) => tools[name] === undefined);
   const failures = missing.map((name) => `${name}: not found`);
-  const unshares: Backend['kind'][] =
-    missing.length > 0 || only === 'bwrap' ? [] : process.getuid!() === 0 ? ['plain', 'user'] : ['user'];
-  const kinds = tools.bwrap === undefined || only === 'unshare' ? unshares : [...unshares, 'bwrap' as const];
-  const ignored = ['', 'bwrap', 'unshare'].includes(only)
+  const unshareKinds: Backend['kind'][] =
+    missing.length > 0 || requestedBackend === 'bwrap' ? [] : process.getuid!() === 0 ? ['plain', 'user'] : ['user'];
+  const kinds = tools.bwrap === undefined || requestedBackend === 'unshare' ? unshareKinds : [...unshareKinds, 'bwrap' as const];
+  const ignored = ['', 'bwrap', 'unshare'].includes(requestedBackend)
     ? ''
-    : `SKEIN_SANDBOX_BACKEND=${only} is ignored: use unshare, bwrap or sandbox-runtime`;
+    : `SKEIN_SANDBOX_BACKEND=${requestedBackend} is ignored: use unshare, bwrap or sandbox-runtime`;
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     // oxlint-disable-next-line no-await-in-loop -- the first that holds is taken
     const failure = await tryBackend(backend, 'full');
@@ -268,7 +268,7 @@ async function probeBackends(): Promise<ProbeResult> {
     const name = backend.kind === 'bwrap' ? 'bwrap' : 'unshare';
     if (!backend.layers) failures.push(failure.startsWith(`${name}: `) ? failure : `${name}: ${failure}`);
   }
-  for (const kind of unshares) {
+  for (const kind of unshareKinds) {
     const backend: Backend = { kind, tools, loopback, layers: false };
     // oxlint-disable-next-line no-await-in-loop -- as above
     if ((await tryBackend(backend, 'network only')) === '') return { mode: 'network only', why: failures.join('; '), backend };
@@ -276,5 +276,5 @@ async function probeBackends(): Promise<ProbeResult> {
   return { mode: 'none', why: failures.join('; ') };
 }
 
-let found: ReturnType<typeof probeBackends> | null = null;
-const cachedProbe = (): ReturnType<typeof probeBackends> => (found ??= probeBackends());
+let probeResult: ReturnType<typeof probeBackends> | null = null;
+const cachedProbe = (): ReturnType<typeof probeBackends> => (probeResult ??= probeBackends());

@@ -46,7 +46,7 @@ const IDLE_MAX = 8;
 const STDIN_LENGTH_MAX = 32 * 1024; // stdin is passed as part of the shell command
 const SIGNAL_NAMES = new Map(Object.entries(constants.signals).map(([name, number]) => [128 + number, name]));
 const idle: Shell[] = [];
-const compiled = new Map<string, boolean>();
+const isElfByPath = new Map<string, boolean>();
 
 /** Prepares a command in a pooled shell. Returns null if it must be spawned directly. Named pipes are created in `directory`. */
 export async function holdInShell(command: ShellCommand, directory: string): Promise<HeldProcess | null> {
@@ -88,13 +88,13 @@ function canRunInPool({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
     cwd.startsWith('/') &&
     Object.keys(env).every((name) => /^[A-Za-z_]\w*$/.test(name)) &&
     ![...argv, cwd, ...Object.values(env)].some((text) => text.includes('\0')) &&
-    isCompiled(argv[0]!)
+    isElfBinary(argv[0]!)
   );
 }
 
 /** Only ELF binaries are pooled. A wrapper script may leave processes running, so it needs its own group to kill. */
-function isCompiled(path: string): boolean {
-  if (!compiled.has(path)) {
+function isElfBinary(path: string): boolean {
+  if (!isElfByPath.has(path)) {
     const magic = Buffer.alloc(4);
     try {
       const fd = openSync(path, 'r');
@@ -103,9 +103,9 @@ function isCompiled(path: string): boolean {
     } catch {
       // The file is executable but not readable.
     }
-    compiled.set(path, magic.toString('latin1') === '\u007FELF');
+    isElfByPath.set(path, magic.toString('latin1') === '\u007FELF');
   }
-  return compiled.get(path)!;
+  return isElfByPath.get(path)!;
 }
 
 /**
@@ -118,9 +118,9 @@ function buildShellLine({ argv, cwd, env, stdin, execution }: ShellCommand, [out
   const run = `(${markCommand(execution)}cd -P ${singleQuoted(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(singleQuoted).join(' ')})`;
   const parts = (stdin ?? '').split('\0').map(singleQuoted);
   const last = parts.pop()!;
-  const feed = `{ ${parts.length > 0 ? `printf '%s\\0' ${parts.join(' ')}; ` : ''}printf %s ${last}; }`;
-  const started = stdin === undefined ? `${run} </dev/null` : `${feed} | ${run}`;
-  return `{ ${started} >${singleQuoted(out!)} 2>${singleQuoted(err!)}; status=$?; kill -TERM 0; echo $status; }\n`;
+  const stdinCommand = `{ ${parts.length > 0 ? `printf '%s\\0' ${parts.join(' ')}; ` : ''}printf %s ${last}; }`;
+  const commandWithInput = stdin === undefined ? `${run} </dev/null` : `${stdinCommand} | ${run}`;
+  return `{ ${commandWithInput} >${singleQuoted(out!)} 2>${singleQuoted(err!)}; status=$?; kill -TERM 0; echo $status; }\n`;
 }
 
 /** Starts a shell and has it create its pipes in a new directory below `parent`. Resolves with null if that fails. */

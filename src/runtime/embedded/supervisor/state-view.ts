@@ -17,7 +17,7 @@ import { MirroredLocks } from './mirrored-locks.ts';
 const INCOMING = '.skein-incoming-';
 const POLL_MS = 250; // polling catches changes that the kernel does not report
 /** Files that are never copied: locks, lock owner files and temporary files. */
-const PRIVATE = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
+const NEVER_COPIED = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
 /**
  * Logs and large files are shared by a hard link instead of being copied. Other files are not, because the Codex CLI refuses to
  * save a login file that has a second link.
@@ -40,11 +40,11 @@ export class StateView {
   /** Names that are mounted from the real directory, and so need no synchronization. */
   readonly #mounted = new Set<string>();
   /** The `fileVersion` of each file on both sides, as of its last synchronization. */
-  readonly #agreed = new Map<string, { readonly real: string | null; readonly view: string | null }>();
+  readonly #syncedVersions = new Map<string, { readonly real: string | null; readonly view: string | null }>();
   /** The merge state of each login file. These files are merged account by account, so that the newest refresh token survives. */
   readonly #logins = new Map<string, LoginMerge>();
   /** The resolved paths of login files that are symbolic links. */
-  readonly #targets = new Map<string, string>();
+  readonly #loginLinkTargets = new Map<string, string>();
   /** Makes a lock that is held on one side also block the other side. */
   readonly #locks: MirroredLocks;
   readonly #watchers: { close(): void }[] = [];
@@ -65,12 +65,12 @@ export class StateView {
       if (usesWriteAheadLog(join(this.real, name)))
         for (const suffix of ['-wal', '-shm'])
           collectErrors(() => fs.writeFileSync(join(this.real, name + suffix), '', { flag: 'wx', mode: 0o600 }));
-    for (const name of namesIn(this.real).filter((each) => !PRIVATE.test(each))) {
+    for (const name of namesIn(this.real).filter((each) => !NEVER_COPIED.test(each))) {
       const [real, view] = [join(this.real, name), join(this.view, name)];
       const entry = entryAt(real);
       if (entry?.isSymbolicLink() === true) {
         if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) fs.copyFileSync(real, view);
-        else if (containsLogin(readLoginEntries(realPath(real) ?? real))) this.#targets.set(name, realPath(real)!);
+        else if (containsLogin(readLoginEntries(realPath(real) ?? real))) this.#loginLinkTargets.set(name, realPath(real)!);
         else fs.symlinkSync(fs.readlinkSync(real), view);
       } else if (entry?.isDirectory() === true) {
         fs.mkdirSync(view);
@@ -88,7 +88,7 @@ export class StateView {
   /** The login files found so far. */
   get logins(): { readonly real: string; readonly copy: string }[] {
     return [...this.#logins.keys()].map((name) => ({
-      real: this.#targets.get(name) ?? join(this.real, name),
+      real: this.#loginLinkTargets.get(name) ?? join(this.real, name),
       copy: join(this.view, name),
     }));
   }
@@ -120,26 +120,26 @@ export class StateView {
   }
 
   /**
-   * Synchronizes both directions. If `last` is true, the program has ended, and the directories and databases that it created are
+   * Synchronizes both directions. If `isFinal` is true, the program has ended, and the directories and databases that it created are
    * saved too. Returns the error messages.
    */
-  #sync(last: boolean): string[] {
+  #sync(isFinal: boolean): string[] {
     const list = (): string[] => [...new Set([...namesIn(this.real), ...namesIn(this.view)])];
     // Locks on guarded files are not mirrored, because they protect only a private copy.
     const release = this.#locks.take(
       list().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
     );
-    const names = list().filter((name) => !this.#guarded.has(name) && !this.#mounted.has(name) && !PRIVATE.test(name));
-    const databases = last ? names.filter((name) => DATABASE.test(name) && entryAt(join(this.real, name)) === null) : [];
+    const names = list().filter((name) => !this.#guarded.has(name) && !this.#mounted.has(name) && !NEVER_COPIED.test(name));
+    const newDatabases = isFinal ? names.filter((name) => DATABASE.test(name) && entryAt(join(this.real, name)) === null) : [];
     const problems = names.flatMap((name) =>
       collectErrors(() => {
         const [real, view] = [join(this.real, name), join(this.view, name)];
         if (entryAt(view)?.isDirectory() === true) {
-          if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
-        } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#targets.get(name) ?? real, view);
+          if (isFinal) inDirectory(this.real, (directory) => copyTree(view, join(directory, name)));
+        } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#loginLinkTargets.get(name) ?? real, view);
         // A new database is saved together with its log files, and never over a database that another program has created
         // meanwhile.
-        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null)
+        else if (newDatabases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null)
           copyOrLink(view, real);
       }),
     );
@@ -152,18 +152,20 @@ export class StateView {
    * a deletion.
    */
   #syncFile(name: string, real: string, view: string): void {
-    const now = { real: fileVersion(real), view: fileVersion(view) };
-    const agreed = this.#agreed.get(name) ?? { real: null, view: null };
-    const [viewChanged, realChanged] = [now.view !== agreed.view, now.real !== agreed.real];
+    const versions = { real: fileVersion(real), view: fileVersion(view) };
+    const synced = this.#syncedVersions.get(name) ?? { real: null, view: null };
+    const [viewChanged, realChanged] = [versions.view !== synced.view, versions.real !== synced.real];
     if (!viewChanged && !realChanged) return;
-    if (this.#syncLogin(name, { real, view }, now)) return;
-    if (now.real === now.view) this.#agreed.set(name, now);
-    else if (viewChanged && now.view !== null && !(realChanged && isNewer(real, view))) {
-      if (entryAt(real)?.isSymbolicLink() !== true) this.#agreed.set(name, { real: copyOrLink(view, real), view: now.view });
-    } else if (realChanged && now.real !== null) this.#agreed.set(name, { real: now.real, view: copyOrLink(real, view) });
+    if (this.#syncLogin(name, { real, view }, versions)) return;
+    if (versions.real === versions.view) this.#syncedVersions.set(name, versions);
+    else if (viewChanged && versions.view !== null && !(realChanged && isNewer(real, view))) {
+      if (entryAt(real)?.isSymbolicLink() !== true)
+        this.#syncedVersions.set(name, { real: copyOrLink(view, real), view: versions.view });
+    } else if (realChanged && versions.real !== null)
+      this.#syncedVersions.set(name, { real: versions.real, view: copyOrLink(real, view) });
     else if (viewChanged || realChanged) {
       fs.rmSync(realChanged ? view : real, { force: true });
-      this.#agreed.delete(name);
+      this.#syncedVersions.delete(name);
     }
   }
 
@@ -189,7 +191,7 @@ export class StateView {
       });
     }
     login.agree(merged, contents.real);
-    this.#agreed.set(name, saved);
+    this.#syncedVersions.set(name, saved);
     return true;
   }
 }
@@ -264,11 +266,11 @@ export function inDirectory(path: string, use: (pinned: string) => void): void {
 }
 
 /** Copies the directories and regular files below `from` into `to`. */
-function merge(from: string, to: string): void {
+function copyTree(from: string, to: string): void {
   collectErrors(() => fs.mkdirSync(to, { mode: 0o700 }));
   inDirectory(to, (directory) => {
     for (const entry of fs.readdirSync(from, { withFileTypes: true })) {
-      if (entry.isDirectory()) merge(join(from, entry.name), join(directory, entry.name));
+      if (entry.isDirectory()) copyTree(join(from, entry.name), join(directory, entry.name));
       else if (entry.isFile()) copyOrLink(join(from, entry.name), join(directory, entry.name));
     }
   });

@@ -119,21 +119,21 @@ export interface FrameSink {
 export function frameReader(sink: FrameSink): (chunk: Buffer) => void {
   let parts: Buffer[] = [];
   let bufferedBytes = 0;
-  let wanted = 5;
+  let bytesNeeded = 5;
   return (chunk) => {
     parts.push(chunk);
     bufferedBytes += chunk.length;
-    if (bufferedBytes < wanted) return;
+    if (bufferedBytes < bytesNeeded) return;
     let all = parts.length === 1 ? chunk : Buffer.concat(parts);
     for (;;) {
-      wanted = all.length < 4 ? 5 : all.readUInt32BE(0) + 4;
-      if (wanted > FRAME_BYTES_MAX || wanted < 5)
-        throw new Error(`frame of ${wanted} bytes: the peer is not this version of Skein`);
-      if (all.length < wanted) break;
+      bytesNeeded = all.length < 4 ? 5 : all.readUInt32BE(0) + 4;
+      if (bytesNeeded > FRAME_BYTES_MAX || bytesNeeded < 5)
+        throw new Error(`frame of ${bytesNeeded} bytes: the peer is not this version of Skein`);
+      if (all.length < bytesNeeded) break;
       const kind = all[4]!;
-      if (kind === FRAME.json) sink.json(JSON.parse(all.toString('utf8', 5, wanted)));
-      else sink.bytes(kind, all.readUInt32BE(5), all.subarray(9, wanted));
-      all = all.subarray(wanted);
+      if (kind === FRAME.json) sink.json(JSON.parse(all.toString('utf8', 5, bytesNeeded)));
+      else sink.bytes(kind, all.readUInt32BE(5), all.subarray(9, bytesNeeded));
+      all = all.subarray(bytesNeeded);
     }
     parts = all.length === 0 ? [] : [all];
     bufferedBytes = all.length;

@@ -10,8 +10,8 @@ import type { Simulation } from '../simulation.ts';
 import type { FleetOptions } from './options.ts';
 import type { ReportViolation } from './checkers.ts';
 
-const POLICY = 'spine';
-const ALL = 'global';
+const POLICY_NAME = 'spine';
+const GLOBAL_SCOPE = 'global';
 
 /** The input to the policy: part of an activity's payload or of a message. */
 export interface PolicyInput {
@@ -24,7 +24,7 @@ export class FleetAuthority {
   readonly halts: readonly SimHalt[];
   readonly #simulation: Simulation;
   readonly #denied: FleetOptions['denied'];
-  readonly #names: readonly string[];
+  readonly #hostNames: readonly string[];
   readonly #report: ReportViolation;
   readonly #register: SimHaltRegister;
   /** The newest durable order for each scope, and when it became durable. */
@@ -34,13 +34,13 @@ export class FleetAuthority {
   constructor(simulation: Simulation, { denied }: FleetOptions, names: readonly string[], report: ReportViolation) {
     this.#simulation = simulation;
     this.#denied = denied;
-    this.#names = names;
+    this.#hostNames = names;
     this.#report = report;
     this.gate = {
-      policy: POLICY,
+      policy: POLICY_NAME,
       decide: ({ kind, id, input }) => {
         const verdict = this.#denies(input as PolicyInput) ? 'deny' : 'allow';
-        return { verdict, id: `${kind}/${id}`, policy: POLICY, reason: 'risky-tasks' };
+        return { verdict, id: `${kind}/${id}`, policy: POLICY_NAME, reason: 'risky-tasks' };
       },
     };
     this.#register = new SimHaltRegister({
@@ -52,10 +52,10 @@ export class FleetAuthority {
   }
 
   /** Halts the host with the index `host`, or all hosts if it is -1, and resumes after `durationMs`. */
-  halt(host: number, lasts: Millis): void {
-    const scope = host < 0 ? ALL : `host/${this.#names[host]!}`;
+  halt(host: number, durationMs: Millis): void {
+    const scope = host < 0 ? GLOBAL_SCOPE : `host/${this.#hostNames[host]!}`;
     const ends = this.#appendOrder(scope, 'HALTED');
-    this.#simulation.timeline.after(lasts, () => void this.#appendOrder(scope, 'RUNNING', ends));
+    this.#simulation.timeline.after(durationMs, () => void this.#appendOrder(scope, 'RUNNING', ends));
   }
 
   /**
@@ -66,7 +66,7 @@ export class FleetAuthority {
   checkEffect(host: number, what: string, input: PolicyInput, received: ReadonlyMap<string, HaltRecord>): void {
     if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);
     const { now } = this.#simulation;
-    for (const scope of [ALL, `host/${this.#names[host]!}`]) {
+    for (const scope of [GLOBAL_SCOPE, `host/${this.#hostNames[host]!}`]) {
       if (received.get(scope)?.state === 'HALTED')
         this.#report('halt', `${what} on host ${host}, which had received the halt of ${scope}`);
       const durable = this.#durable.get(scope);

@@ -63,14 +63,14 @@ export class Callers {
   readonly #network: SimNetwork;
   /** Messages sent but not acknowledged, by id. */
   readonly #unacknowledged = new HighChurnMap<string, Envelope>();
-  readonly #waiting = new HighChurnMap<string, (data: unknown) => void>();
+  readonly #replyHandlers = new HighChurnMap<string, (data: unknown) => void>();
   readonly #history: Operation<RegisterOperation, RegisterReply>[] = [];
   readonly #writers: Writer[];
   readonly submitted: Set<string> = new Set();
   readonly acknowledged: Set<string> = new Set();
   readonly added: Map<string, number> = new Map();
   /** The number of scheduled or unfinished operations. */
-  #busy = 0;
+  #pendingOperations = 0;
 
   constructor(
     simulation: Simulation,
@@ -101,7 +101,7 @@ export class Callers {
 
   /** True once every request has been sent and has been answered or has timed out. */
   get done(): boolean {
-    return this.#busy === 0 && this.#unacknowledged.size === 0;
+    return this.#pendingOperations === 0 && this.#unacknowledged.size === 0;
   }
 
   /** Called when a host reports a message as durable or as a duplicate. */
@@ -134,7 +134,7 @@ export class Callers {
   /** Checks the final cell values and the linearizability of the registers against the replies that the clients received. */
   end(cells: ReadonlyMap<string, number>): void {
     for (const { key, writes } of this.#writers) this.#checkCell(key, writes, cells.get(key) ?? 0);
-    const verdict = checkLinearizability(REGISTER, this.#history, LINEARIZABILITY_STEPS_MAX);
+    const verdict = checkLinearizability(REGISTER_MODEL, this.#history, LINEARIZABILITY_STEPS_MAX);
     if (verdict.verdict === 'ok') return;
     const what = verdict.verdict === 'unknown' ? `not decided for ${verdict.parts.join(' ')}` : verdict.violation.part;
     this.#report('linearizable', what);
@@ -158,20 +158,20 @@ export class Callers {
     const { timeline } = this.#simulation;
     const random = this.#random.stream('plan');
     const last = Math.max(1, Math.floor(storm * 0.9));
-    const at = (run: () => void): void => {
-      this.#busy += 1;
+    const scheduleAtRandom = (run: () => void): void => {
+      this.#pendingOperations += 1;
       timeline.after(200 + random.below(last), () => {
-        this.#busy -= 1;
+        this.#pendingOperations -= 1;
         run();
       });
     };
     for (let n = 0; n < tasks; n++) {
       const data = { task: `task-${n}`, cell: random.below(16), risky: random.chance(riskyShare) };
-      at(() => this.#submit(n % CALLERS, data));
+      scheduleAtRandom(() => this.#submit(n % CALLERS, data));
     }
     for (let n = 0; n < adds; n++) {
       const key = `tally-${n % 3}`;
-      at(() => this.#add(n % CALLERS, key));
+      scheduleAtRandom(() => this.#add(n % CALLERS, key));
     }
     for (let caller = 0; caller < CALLERS; caller++) this.#operate(caller, this.#options.operations);
     for (const writer of this.#writers) this.#write(writer, this.#options.writes);
@@ -209,9 +209,9 @@ export class Callers {
 
   #receive({ type, data }: Envelope): boolean {
     const key = type === Answered.type ? (data as RegisterReply).op : type === CellSet.type ? cellName(data as Cell) : '';
-    const onReply = this.#waiting.get(key);
+    const onReply = this.#replyHandlers.get(key);
     if (onReply !== undefined) {
-      this.#waiting.delete(key);
+      this.#replyHandlers.delete(key);
       onReply(data);
     }
     return true;
@@ -219,28 +219,28 @@ export class Callers {
 
   /** Waits for a reply, with a timeout. */
   #await(key: string, onReply: (data: unknown) => void, onTimeout: () => void): void {
-    this.#waiting.set(key, onReply);
+    this.#replyHandlers.set(key, onReply);
     this.#simulation.timeline.after(REPLY_TIMEOUT_MS, () => {
-      if (this.#waiting.delete(key)) onTimeout();
+      if (this.#replyHandlers.delete(key)) onTimeout();
     });
   }
 
   /** Performs a client's remaining register operations one after another, and records each for the linearizability check. */
-  #operate(caller: number, left: number): void {
-    if (left === 0) return;
-    const random = this.#random.stream(`operation ${caller} ${left}`);
+  #operate(caller: number, remaining: number): void {
+    if (remaining === 0) return;
+    const random = this.#random.stream(`operation ${caller} ${remaining}`);
     const { timeline } = this.#simulation;
-    this.#busy += 1;
+    this.#pendingOperations += 1;
     timeline.after(50 + random.below(1500), () => {
       const register = random.below(REGISTERS);
-      const [op, value, expected] = [`${caller}/${left}`, 1 + random.below(5), random.below(6)];
+      const [op, value, expected] = [`${caller}/${remaining}`, 1 + random.below(5), random.below(6)];
       const does = (['read', 'write', 'cas', 'read'] as const)[random.below(4)]!;
       const input: RegisterOperation = { op, register: `r${register}`, does, value, expected, caller: callerAddress(caller) };
       const calledAt = timeline.now;
       const next = (returned: Operation<RegisterOperation, RegisterReply>['returned']): void => {
-        this.#busy -= 1;
+        this.#pendingOperations -= 1;
         this.#history.push({ client: caller, input, calledAt, returned });
-        this.#operate(caller, left - 1);
+        this.#operate(caller, remaining - 1);
       };
       this.#await(
         op,
@@ -254,12 +254,12 @@ export class Callers {
   }
 
   /** Performs the remaining writes one after another, each carrying the version of the last acknowledged one. */
-  #write(writer: Writer, left: number): void {
-    if (left === 0) return;
-    const random = this.#random.stream(`${writer.key} ${left}`);
-    this.#busy += 1;
+  #write(writer: Writer, remaining: number): void {
+    if (remaining === 0) return;
+    const random = this.#random.stream(`${writer.key} ${remaining}`);
+    this.#pendingOperations += 1;
     // Every second write follows almost at once, so that it may reach a host whose clock is behind.
-    const pause = left % 2 === 0 ? 20 + random.below(100) : 100 + random.below(2500);
+    const pause = remaining % 2 === 0 ? 20 + random.below(100) : 100 + random.below(2500);
     this.#simulation.timeline.after(pause, () => {
       const write: Write = { seen: writer.seen, answered: false };
       writer.writes.push(write);
@@ -268,16 +268,16 @@ export class Callers {
       this.#await(
         `${writer.key}/${value}`,
         (cell) => {
-          this.#busy -= 1;
+          this.#pendingOperations -= 1;
           const { round, by } = cell as Cell;
           write.answered = true;
           writer.version = { round, by };
           writer.seen = value - 1;
-          this.#write(writer, left - 1);
+          this.#write(writer, remaining - 1);
         },
         () => {
-          this.#busy -= 1;
-          this.#write(writer, left - 1);
+          this.#pendingOperations -= 1;
+          this.#write(writer, remaining - 1);
         },
       );
       this.#buses[0]!.send(
@@ -297,7 +297,7 @@ export class Callers {
  * How a register behaves without concurrency. `step` returns the next value, or undefined if `answer` is impossible in this
  * state. A reply has the value before the operation, and is null after a timeout.
  */
-const REGISTER: SequentialModel<number, RegisterOperation, RegisterReply> = {
+const REGISTER_MODEL: SequentialModel<number, RegisterOperation, RegisterReply> = {
   initial: 0,
   identity: (state) => state,
   part: ({ register }) => register,

@@ -45,30 +45,30 @@ export type EffectObserver = (what: string, input: { readonly risky: boolean }) 
  * same attempt, and stream entries are processed in order. `now` is the host's clock. `onEffect` is told of each payment that the
  * actor receives.
  */
-export function watchActor(actor: Actor, now: () => Millis, risky: EffectObserver, report: ReportViolation): Actor {
-  const armed = new HighChurnMap<string, Millis>();
+export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObserver, report: ReportViolation): Actor {
+  const timers = new HighChurnMap<string, Millis>();
   const taken = new Map<string, number>();
-  let step: Progress | null = null;
+  let currentStreamEntry: Progress | null = null;
   // A host passes an actor the same `Effects` object each time, so the wrapper is cached.
-  let given: Effects | null = null;
-  let watched: Effects | null = null;
+  let lastEffects: Effects | null = null;
+  let lastWrapper: Effects | null = null;
   const cachedWrapper = (out: Effects): Effects => {
-    if (out !== given || watched === null) [given, watched] = [out, wrapEffects(out)];
-    return watched;
+    if (out !== lastEffects || lastWrapper === null) [lastEffects, lastWrapper] = [out, wrapEffects(out)];
+    return lastWrapper;
   };
   const wrapEffects = (out: Effects): Effects => ({
     ...out,
     timer: (key, at) => {
-      if (at === null) armed.delete(key);
-      else armed.set(key, at);
+      if (at === null) timers.delete(key);
+      else timers.set(key, at);
       out.timer(key, at);
     },
     put: (table, key, value) => {
       if (table === 'taken') {
         const next = (taken.get(key) ?? 0) + 1;
         taken.set(key, next);
-        if (value !== next || step?.number !== next)
-          report('order', `entry ${step?.number} of host ${key} was processed as entry ${next}`);
+        if (value !== next || currentStreamEntry?.number !== next)
+          report('order', `entry ${currentStreamEntry?.number} of host ${key} was processed as entry ${next}`);
       }
       out.put(table, key, value);
     },
@@ -85,18 +85,19 @@ export function watchActor(actor: Actor, now: () => Millis, risky: EffectObserve
     },
     handle: (input: ActorInput, context, out) => {
       if (input.kind === 'timer') {
-        const at = armed.get(input.key);
+        const at = timers.get(input.key);
         if (at === undefined || at > now()) report('timer', `${actor.name} ${input.key} at ${now()}, armed for ${at ?? 'never'}`);
-        armed.delete(input.key);
+        timers.delete(input.key);
       } else if (input.kind === 'activity' && input.outcome.status === 'done') {
         const { fence } = input.outcome.value as ApplyResult;
         if (fence !== input.fence) report('late-result', `${input.key}: fence ${fence} answered as ${input.fence}`);
       }
       if (input.kind === 'message' && input.envelope.type === Pay.type) {
         const payment = input.envelope.data as Payment;
-        risky(`the payment of ${payment.task} was accepted`, payment);
+        onEffect(`the payment of ${payment.task} was accepted`, payment);
       }
-      step = input.kind === 'message' && input.envelope.type === Step.type ? (input.envelope.data as Progress) : null;
+      currentStreamEntry =
+        input.kind === 'message' && input.envelope.type === Step.type ? (input.envelope.data as Progress) : null;
       actor.handle(input, context, cachedWrapper(out));
     },
   };
@@ -116,7 +117,7 @@ export function watchPorts(
   ports: SimPorts,
   store: SimStore,
   { disk, ledger, halts }: HostWatch,
-  risky: EffectObserver,
+  onEffect: EffectObserver,
   report: ReportViolation,
 ): SimPorts {
   return {
@@ -157,9 +158,9 @@ export function watchPorts(
           ledger?.began(task, fence);
           // The task's lease must be on disk before its activity starts.
           const lease = store.record('crew', 'lease', task);
-          const known = lease === null ? 0 : (JSON.parse(lease) as LeaseRecord).fence;
-          if (known < fence) report('durable-first', `${task} began under fence ${fence}, on disk is ${known}`);
-          risky(`${task} began`, request.payload as ApplyPayload);
+          const storedFence = lease === null ? 0 : (JSON.parse(lease) as LeaseRecord).fence;
+          if (storedFence < fence) report('durable-first', `${task} began under fence ${fence}, on disk is ${storedFence}`);
+          onEffect(`${task} began`, request.payload as ApplyPayload);
         }
         ports.activities.start(request, done);
       },

@@ -55,15 +55,15 @@ export class Dispatcher implements Actor {
   readonly contracts: readonly Contract[] = [Submit, Finished, Heartbeat, Retry];
   readonly #shape: FleetShape;
   readonly #tasks = new Map<string, TaskRecord>();
-  readonly #free: number[];
+  readonly #freeAgents: number[];
   readonly #lastHeartbeatAt: Millis[];
-  #next: number;
+  #nextPool: number;
 
   constructor(shape: FleetShape) {
     this.#shape = shape;
-    this.#free = shape.hosts.map(() => 0);
+    this.#freeAgents = shape.hosts.map(() => 0);
     this.#lastHeartbeatAt = shape.hosts.map(() => 0);
-    this.#next = shape.me;
+    this.#nextPool = shape.me;
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
@@ -103,7 +103,7 @@ export class Dispatcher implements Actor {
   #lease(task: TaskRecord, { now }: Context, out: Effects): void {
     const crew = this.#pickWorkerPool(now);
     if (crew === null) return this.#put({ ...task, state: 'ready', until: now + NO_CAPACITY_RETRY_MS }, out);
-    this.#free[crew]! -= 1;
+    this.#freeAgents[crew]! -= 1;
     const until = now + this.#shape.lease;
     const fence = task.fence + 1;
     this.#put({ ...task, state: 'leased', fence, until }, out);
@@ -120,9 +120,9 @@ export class Dispatcher implements Actor {
   #pickWorkerPool(now: Millis): number | null {
     const { hosts, beatEvery } = this.#shape;
     for (let step = 0; step < hosts.length; step++) {
-      const crew = (this.#next + step) % hosts.length;
-      if (this.#free[crew]! <= 0 || now - this.#lastHeartbeatAt[crew]! > 3 * beatEvery) continue;
-      this.#next = (crew + 1) % hosts.length;
+      const crew = (this.#nextPool + step) % hosts.length;
+      if (this.#freeAgents[crew]! <= 0 || now - this.#lastHeartbeatAt[crew]! > 3 * beatEvery) continue;
+      this.#nextPool = (crew + 1) % hosts.length;
       return crew;
     }
     return null;
@@ -174,7 +174,7 @@ export class Dispatcher implements Actor {
   }
 
   #onHeartbeat({ host, free }: HeartbeatData, now: Millis): void {
-    this.#free[host] = free;
+    this.#freeAgents[host] = free;
     this.#lastHeartbeatAt[host] = now;
   }
 

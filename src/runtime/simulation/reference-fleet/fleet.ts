@@ -62,7 +62,7 @@ const QUIET: Millis = 120_000;
 /** How long the simulation continues after all work has finished, to catch late effects. */
 const AFTERGLOW: Millis = 3000;
 const SETTLE_CHECK_MS: Millis = 500;
-const OPERATOR_EVERY: Millis = 3000;
+const OPERATOR_RETRY_INTERVAL: Millis = 3000;
 const RETRIES_MAX = 3;
 const REALM = 'fleet';
 const IDEMPOTENCY_KEYS_MIN = 1024; // enough for a small fleet; a host reallocates the table at every start
@@ -97,13 +97,13 @@ export class FleetWorld implements Scenario {
   readonly #oscillators: readonly Oscillator[];
   readonly #actors: Actors[] = [];
   readonly #watches: readonly HostWatch[];
-  readonly #plant: FleetBugInjection;
+  readonly #injection: FleetBugInjection;
   readonly #admits: FenceCheck;
   /** The fencing token under which each task last changed the resource. */
-  readonly #changed = new Map<string, number>();
+  readonly #lastFenceByTask = new Map<string, number>();
   readonly #tasks = new Map<string, TaskRecord>();
   readonly #retries = new Map<string, number>();
-  readonly #open = new Set<string>();
+  readonly #unfinishedTasks = new Set<string>();
   readonly #authority: FleetAuthority;
   readonly #payments: Payments;
   readonly #report: ReportViolation = (checker, detail) => this.simulation.violation(checker, detail);
@@ -112,7 +112,7 @@ export class FleetWorld implements Scenario {
   constructor(simulation: Simulation, options: FleetOptions, injection: FleetBugInjection = {}, crypto: Crypto = simCrypto) {
     this.simulation = simulation;
     this.#options = options;
-    this.#plant = injection;
+    this.#injection = injection;
     const { timeline } = simulation;
     const names = Array.from({ length: options.hosts }, (_, n) => n.toString(16).padStart(12, '0'));
     this.#addresses = names.map((name) => `host:${REALM}/${name}`);
@@ -138,7 +138,7 @@ export class FleetWorld implements Scenario {
     this.#oscillators = options.clocks.map(({ offset, ppm }) => new Oscillator(timeline, offset, ppm));
     this.callers = new Callers(simulation, options, this.#network, this.#addresses, this.#report);
     const table = new Map<string, SimActivity>([
-      [APPLY, { orphan: true, run: (payload, context) => this.#work(payload, context) }],
+      [APPLY, { orphan: true, run: (payload, context) => this.#performTask(payload, context) }],
     ]);
     this.#authority = new FleetAuthority(simulation, options, names, this.#report);
     const { gate, halts } = this.#authority;
@@ -173,7 +173,7 @@ export class FleetWorld implements Scenario {
     for (const host of this.hosts) host.start();
     for (const [index, incident] of options.incidents.entries())
       if (incident.at >= 0) timeline.at(incident.at, () => this.#injectIncident(incident, index));
-    timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
+    timeline.after(OPERATOR_RETRY_INTERVAL, () => this.#retryDeadLetters());
     timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
 
@@ -197,7 +197,7 @@ export class FleetWorld implements Scenario {
     const { submitted, acknowledged, added } = this.callers;
     for (const task of submitted) {
       const known = this.#tasks.get(task);
-      if (acknowledged.has(task) && this.#onDisk(task) === null)
+      if (acknowledged.has(task) && this.#storedTask(task) === null)
         this.#report('acknowledged', `${task} is not stored on any host`);
       else if (acknowledged.has(task) && !this.#isFinished(known))
         this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
@@ -213,7 +213,7 @@ export class FleetWorld implements Scenario {
       if (taken.get(from) !== this.#options.entries)
         this.#report('liveness', `host ${n} has ${taken.get(from) ?? 0} entries of ${from}`);
     }
-    const boards = this.#boards();
+    const boards = this.#boardContents();
     if (new Set(boards).size > 1) this.#report('converged', `the boards differ: ${boards.join(' | ')}`);
     this.#checkLedgers();
     this.callers.end(new Map(this.#actors[0]!.board.query().map(({ key, value }) => [key, value])));
@@ -228,7 +228,7 @@ export class FleetWorld implements Scenario {
     for (const [n, { ledger }] of this.#watches.entries()) {
       if (ledger === null) continue;
       const entries = this.hosts[n]!.store.entries();
-      const problem = ledger.verify(this.#plant.ledger?.(entries) ?? entries);
+      const problem = ledger.verify(this.#injection.ledger?.(entries) ?? entries);
       if (problem !== null) this.#report('ledger', `host ${n}: ${problem}`);
     }
   }
@@ -245,10 +245,10 @@ export class FleetWorld implements Scenario {
   #actorFactories(me: number, injection: FleetBugInjection): readonly (() => Actor)[] {
     const { hosts, agents, lease, beatEvery, entries } = this.#options;
     const shape: FleetShape = { hosts: this.#addresses, me, lease, beatEvery };
-    const rows = Math.floor(agents / hosts) + (me < agents % hosts ? 1 : 0);
+    const agentCount = Math.floor(agents / hosts) + (me < agents % hosts ? 1 : 0);
     const make = (): Actors => ({
       desk: new Dispatcher(shape),
-      crew: new WorkerPool(shape, rows),
+      crew: new WorkerPool(shape, agentCount),
       board: new Board(shape),
       counters: new Counters(shape, entries),
     });
@@ -275,24 +275,24 @@ export class FleetWorld implements Scenario {
   }
 
   /** The activity that performs a task. It changes the external resource between two points at which its host may crash. */
-  *#work(
+  *#performTask(
     { task, cell, fence }: ApplyPayload,
     { random }: SimActivityContext,
   ): Generator<ActivityStep, Outcome<ApplyResult>, void> {
     yield { at: 'begun', wait: 20 + random.below(this.#options.workMax) };
-    const done = this.#change(task, cell, fence);
+    const done = this.#changeResource(task, cell, fence);
     yield { at: 'applied', wait: 1 + random.below(50) };
     if (!done) return { status: 'failed', retryable: false, detail: `${task} has a newer fence than ${fence}` };
     return { status: 'done', value: { fence } };
   }
 
   /** Changes the external resource if it admits the fencing token, and reports a stale token that was admitted. */
-  #change(task: string, cell: number, fence: number): boolean {
+  #changeResource(task: string, cell: number, fence: number): boolean {
     this.simulation.record('change', task, cell, fence);
     if (!this.#admits(task, fence)) return false;
-    const before = this.#changed.get(task) ?? 0;
+    const before = this.#lastFenceByTask.get(task) ?? 0;
     if (fence < before) this.#report('stale-fence', `cell ${cell}: ${task} under fence ${fence} after ${before}`);
-    this.#changed.set(task, fence);
+    this.#lastFenceByTask.set(task, fence);
     return true;
   }
 
@@ -305,8 +305,8 @@ export class FleetWorld implements Scenario {
       if (room !== 'desk' || table !== 'task' || value === null) continue;
       const task = JSON.parse(value) as TaskRecord;
       this.#tasks.set(task.task, task);
-      if (this.#isFinished(task)) this.#open.delete(task.task);
-      else this.#open.add(task.task);
+      if (this.#isFinished(task)) this.#unfinishedTasks.delete(task.task);
+      else this.#unfinishedTasks.add(task.task);
     }
   }
 
@@ -316,7 +316,7 @@ export class FleetWorld implements Scenario {
     return task?.state === 'dead' && (this.#retries.get(task.task) ?? 0) >= RETRIES_MAX && task.reason === 'denied';
   }
 
-  #onDisk(task: string): string | null {
+  #storedTask(task: string): string | null {
     for (const host of this.hosts) {
       const found = host.store.record('desk', 'task', task);
       if (found !== null) return found;
@@ -334,7 +334,7 @@ export class FleetWorld implements Scenario {
       this.callers.retry(task);
     }
     this.#payments.retry((host, key) => this.callers.retryLetter(host, key));
-    this.simulation.timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
+    this.simulation.timeline.after(OPERATOR_RETRY_INTERVAL, () => this.#retryDeadLetters());
   }
 
   /** Polls until all work has finished: every client request, task, payment and stream is done, and the boards agree. */
@@ -344,15 +344,15 @@ export class FleetWorld implements Scenario {
     this.#settled =
       this.callers.done &&
       this.hosts.every(({ alive }) => alive) &&
-      [...this.#open].every((task) => this.#isFinished(this.#tasks.get(task))) &&
+      [...this.#unfinishedTasks].every((task) => this.#isFinished(this.#tasks.get(task))) &&
       this.#tasks.size === this.callers.submitted.size &&
       [...this.#tasks.values()].every(({ task, state }) => state !== 'done' || this.#payments.isSettled(task)) &&
       this.#actors.every(({ counters }, n) => counters.query().taken.get((n + count - 1) % count) === entries) &&
-      new Set(this.#boards()).size === 1;
+      new Set(this.#boardContents()).size === 1;
     if (!this.#settled) this.simulation.timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
 
-  #boards(): readonly string[] {
+  #boardContents(): readonly string[] {
     return this.#actors.map(({ board }) =>
       board
         .query()

@@ -25,7 +25,7 @@ export class LedgerWatch {
   readonly #origin: string;
   readonly #keys: KeyPair;
   /** Signed checkpoints, oldest first. */
-  readonly #notes: string[] = [];
+  readonly #signedCheckpoints: string[] = [];
   /** The key and fencing token of every activity seen to start. */
   readonly #began = new Set<string>();
 
@@ -49,13 +49,13 @@ export class LedgerWatch {
     const { publicKey, secretKey } = this.#keys;
     const signer = { name: this.#origin, publicKey, sign: (bytes: Uint8Array) => this.#crypto.sign(secretKey, bytes) };
     const text = checkpointText({ origin: this.#origin, size: range.size, root: range.root() });
-    this.#notes.push(signNote(text, signer, sha256));
+    this.#signedCheckpoints.push(signNote(text, signer, sha256));
   }
 
   /** Returns the first problem with the ledger, or null. */
   verify(entries: readonly LedgerEntry[]): string | null {
     const signed: Checkpoint[] = [];
-    for (const note of this.#notes) {
+    for (const note of this.#signedCheckpoints) {
       const keys = [{ name: this.#origin, publicKey: this.#keys.publicKey }];
       const opened = openNote(note, keys, (key, bytes, tag) => this.#crypto.verify(key, bytes, tag), sha256);
       if (!opened.ok) return opened.detail;
@@ -69,22 +69,24 @@ export class LedgerWatch {
    * every started activity has an `activity.intent` entry.
    */
   #checkEntries(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
-    const missing = new Set(this.#began);
+    const unrecordedActivities = new Set(this.#began);
     const range = new MerkleRange(sha256);
-    const due = [...signed];
+    const uncheckedCheckpoints = [...signed];
     for (let index = 0; ; index++) {
-      for (; due[0]?.size === index; due.shift())
-        if (!equalBytes(due[0].root, range.root())) return `entry ${index}: the log before it is not the one that was signed`;
+      for (; uncheckedCheckpoints[0]?.size === index; uncheckedCheckpoints.shift())
+        if (!equalBytes(uncheckedCheckpoints[0].root, range.root()))
+          return `entry ${index}: the log before it is not the one that was signed`;
       const entry = entries[index];
       if (entry === undefined) break;
       const defect = this.#findEntryDefect(entry, index) ?? checkNodes(entry, range);
       if (defect !== null) return `entry ${index}: ${defect}`;
       if (entry.body === null || decodeLedgerHeader(entry.header)?.kind !== 'activity.intent') continue;
       const { key, fence } = JSON.parse(fromUtf8(entry.body)) as { key: string; fence: number };
-      missing.delete(`${key} ${fence}`);
+      unrecordedActivities.delete(`${key} ${fence}`);
     }
-    if (due.length > 0) return `it ends after ${entries.length} entries, ${due[0]!.size} were signed`;
-    const [first] = missing;
+    if (uncheckedCheckpoints.length > 0)
+      return `it ends after ${entries.length} entries, ${uncheckedCheckpoints[0]!.size} were signed`;
+    const [first] = unrecordedActivities;
     return first === undefined ? null : `${first} started without a ledger entry`;
   }
 

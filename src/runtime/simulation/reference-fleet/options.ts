@@ -75,21 +75,21 @@ export interface FleetOptions {
 
 export const HOSTS_MAX = 32;
 export const AGENTS_MAX = 100_000; // with more agents, a heartbeat would exceed the time limit of one input
-const STORM: Millis = 36_000; // with the settling time, a run lasts 40 s of virtual time on average
+const DEFAULT_STORM_MS: Millis = 36_000; // with the settling time, a run lasts 40 s of virtual time on average
 // The largest initial clock error; even doubled on both clocks, it stays below the accepted skew of 2 s.
-const CLOCK_OFF_MAX: Millis = 450;
+const CLOCK_OFFSET_MAX: Millis = 450;
 
 export function drawFleet(request: FleetRequest): FleetOptions {
   const random = seededRandom(request.seed).stream('fleet');
   const size = random.stream('size');
   const hosts = request.hosts ?? 3 + size.below(6);
   const agents = request.agents ?? 300;
-  const storm = request.storm ?? STORM;
+  const storm = request.storm ?? DEFAULT_STORM_MS;
   const without = request.without ?? [];
   const work = random.stream('work');
   const pickFrom = <T>(from: Random, ...choices: readonly T[]): T => choices[from.below(choices.length)]!;
   // Scale the workload with the fault phase and the fleet size, so that shrinking either gives a smaller run.
-  const scale = (storm / STORM) * Math.min(1, agents / 300);
+  const scale = (storm / DEFAULT_STORM_MS) * Math.min(1, agents / 300);
   const count = (least: number, most: number): number => Math.max(1, Math.round((least + work.below(most - least + 1)) * scale));
   const denyFrom = work.below(storm * 2);
   return {
@@ -119,7 +119,7 @@ export function drawFleet(request: FleetRequest): FleetOptions {
 }
 
 function drawClocks(random: Random, hosts: number, without: readonly FaultClass[]): FleetOptions['clocks'] {
-  const spread = [0, 50, CLOCK_OFF_MAX, CLOCK_OFF_MAX][random.below(4)]!;
+  const spread = [0, 50, CLOCK_OFFSET_MAX, CLOCK_OFFSET_MAX][random.below(4)]!;
   return Array.from({ length: hosts }, () => {
     const [offset, ppm] = [random.below(2 * spread + 1) - spread, random.below(201) - 100];
     return without.includes('clock') ? { offset: 0, ppm: 0 } : { offset, ppm };
@@ -168,7 +168,7 @@ function drawIncidents(random: Random, hosts: number, storm: Millis): readonly I
       case 3:
         return { at, kind: 'halt', host: random.chance(0.5) ? -1 : host, lasts };
       default:
-        return { at, kind: 'clock', host, by: random.below(CLOCK_OFF_MAX) - CLOCK_OFF_MAX / 2 };
+        return { at, kind: 'clock', host, by: random.below(CLOCK_OFFSET_MAX) - CLOCK_OFFSET_MAX / 2 };
     }
   });
 }

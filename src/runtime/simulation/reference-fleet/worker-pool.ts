@@ -42,13 +42,13 @@ export class WorkerPool implements Actor {
   readonly #beats: Uint32Array;
   readonly #busy: Uint8Array;
   readonly #leases = new Map<string, LeaseRecord>();
-  #free: number;
+  #freeAgents: number;
 
   constructor(shape: FleetShape, agents: number) {
     this.#shape = shape;
     this.#beats = new Uint32Array(agents);
     this.#busy = new Uint8Array(agents);
-    this.#free = agents;
+    this.#freeAgents = agents;
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
@@ -74,7 +74,7 @@ export class WorkerPool implements Actor {
         return;
       }
       case 'activity':
-        return this.#outcome(input.key, input.fence, input.outcome, context, out);
+        return this.#onOutcome(input.key, input.fence, input.outcome, context, out);
     }
   }
 
@@ -98,7 +98,7 @@ export class WorkerPool implements Actor {
     out.perform(task, { name: APPLY, kind: 'idempotent', payload, fence, attempt: 1, deadline: grant.until });
   }
 
-  #outcome(task: string, fence: number, outcome: Outcome, { now }: Context, out: Effects): void {
+  #onOutcome(task: string, fence: number, outcome: Outcome, { now }: Context, out: Effects): void {
     const lease = this.#leases.get(task);
     if (lease?.fence !== fence || lease.stage !== 'doing') return;
     const denied = outcome.status === 'refused' && outcome.refusal.reason === 'denied';
@@ -127,7 +127,7 @@ export class WorkerPool implements Actor {
   #sendHeartbeat(now: Millis, out: Effects): void {
     const { hosts, me, beatEvery } = this.#shape;
     for (let agent = 0; agent < this.#beats.length; agent++) this.#beats[agent]! += 1;
-    const data = { host: me, agents: this.#beats.length, free: this.#free };
+    const data = { host: me, agents: this.#beats.length, free: this.#freeAgents };
     for (const audience of hosts)
       out.send({ contract: Heartbeat, data, audience, subject: 'beat', priority: 3, ttl: 2 * beatEvery });
     out.timer(BEAT, now + beatEvery);
@@ -136,7 +136,7 @@ export class WorkerPool implements Actor {
   #occupy(agent: number, busy: 0 | 1): void {
     if (this.#busy[agent] === busy) return;
     this.#busy[agent] = busy;
-    this.#free += busy === 1 ? -1 : 1;
+    this.#freeAgents += busy === 1 ? -1 : 1;
   }
 
   #put(lease: LeaseRecord, out: Effects): void {

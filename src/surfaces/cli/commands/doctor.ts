@@ -104,9 +104,9 @@ function haltFinding(halt: HaltRow): Finding {
 }
 
 /** Checks the settings, the plan that `skein run` would make with them, and the state directory. */
-async function examineRepository(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
+async function examineRepository(runs: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
   const { examineHome, examinePlan, missing } = await import('../../../operations/repo/doctor.ts');
-  const file = await skeinFile(fleet.repository);
+  const file = await skeinFile(runs.repository);
   const settings = resolveSettings(flags, surface.env, file.ok ? file.value : {});
   const request = file.ok && settings.ok ? buildRunRequest(surface.cwd, flags, surface.env, file.value, settings.value) : null;
   const failed = [file, settings, request].find((one) => one?.ok === false);
@@ -114,9 +114,9 @@ async function examineRepository(fleet: Fleet, flags: Parsed, surface: Surface):
     failed?.ok === false
       ? [missing('settings', failed.problem)]
       : request?.ok === true
-        ? examinePlan(await fleet.prepare(request.value))
+        ? examinePlan(await runs.prepare(request.value))
         : [];
-  const { findings, halts } = await examineHome(fleet.repository, await fleet.list(), surface.now());
+  const { findings, halts } = await examineHome(runs.repository, await runs.list(), surface.now());
   return [...halts.map(haltFinding), ...findings, ...plan];
 }
 

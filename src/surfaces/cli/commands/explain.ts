@@ -11,7 +11,7 @@ import { clean, clock } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
 
 /** Kinds of lines that are derived rather than recorded, so that no ledger entry or journal is shown as their source. */
-const NOTES: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
+const DERIVED_KINDS: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
 
 export async function explainCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [subject, named] = [flags.words[0], flags.text('run')];
@@ -29,7 +29,7 @@ export async function explainCommand(flags: Parsed, surface: Surface): Promise<R
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', clean(subject))}  ${run === null ? '' : `in run ${run}, `}from ${iso(start)}`,
     ...lines.map((line) => {
-      const source = isHalt || NOTES.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
+      const source = isHalt || DERIVED_KINDS.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
       const lead = `${clock(Math.max(0, line.at - start)).padStart(8)}  ${source.padEnd(10)}  ${line.kind.padEnd(16)}`;
       return `  ${style.paint('dim', lead)}  ${clean(isHalt ? participantName(line.who) : line.who)}: ${clean(line.what)}`;
     }),

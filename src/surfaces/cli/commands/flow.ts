@@ -28,7 +28,7 @@ type AgentStatus = FlowSnapshot['status']['agents'][number];
 type Release = AgentStatus['release'] & {};
 
 /** A clustered fleet has no single process id. `nodes` lists where it runs. */
-type Reading = FlowSnapshot & { readonly nodes?: readonly string[] };
+type LocatedFlow = FlowSnapshot & { readonly nodes?: readonly string[] };
 
 const DATA_SHOWN_MAX = 300;
 const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
@@ -188,7 +188,7 @@ async function replay(
 }
 
 /** Describes where the flow runs. Returns null if it is not running. */
-function runsOn({ pid, nodes = [] }: Reading): string | null {
+function runsOn({ pid, nodes = [] }: LocatedFlow): string | null {
   return pid !== null ? `process ${pid}` : nodes.length > 0 ? plural(nodes.length, 'node') : null;
 }
 
@@ -216,7 +216,7 @@ function formatCanaryState({ state, share, next, now, why }: Release): string {
   return state === 'trying' ? `${share} % of the messages: ${counts}` : `${why}. ${counts}`;
 }
 
-function formatFlowState(flow: Reading, style: Style): string {
+function formatFlowState(flow: LocatedFlow, style: Style): string {
   const on = runsOn(flow);
   if (on === null) return style.paint('dim', `not running; as of ${iso(flow.asOf)}`);
   return style.paint(flow.halt === null ? 'dim' : 'alarm', `${flow.halt ?? 'running'}, ${on}`);
@@ -251,7 +251,7 @@ function statisticsRow(
   ];
 }
 
-const HEAD = ['done', 'open', 'failed attempts', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
+const COLUMN_HEADINGS = ['done', 'open', 'failed attempts', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
 
 function listText(flows: readonly FlowSnapshot[], unreadable: readonly string[], home: string, style: Style): string[] {
   const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
@@ -280,13 +280,13 @@ export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: 
     [flows.length - fleets.length, 'flow'],
   ] as const;
   const title = kinds.flatMap(([number, kind]) => (number === 0 ? [] : [plural(number, kind)])).join(', ');
-  const head = [{ text: title, tone: 'dim' } as const, ...HEAD, { text: '' }, { text: '' }];
+  const head = [{ text: title, tone: 'dim' } as const, ...COLUMN_HEADINGS, { text: '' }, { text: '' }];
   return table(style, alignRight([head, ...rows], 1, 6), [7], 0);
 }
 
 export function agentTable({ status: { agents }, letters }: FlowSnapshot, style: Style): string[] {
   const rows = agents.map((agent) => statisticsRow(agent.name, [agent], letters[agent.name] ?? 0, agent));
-  const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...HEAD];
+  const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...COLUMN_HEADINGS];
   return table(style, alignRight([head, ...rows], 1, 6), []);
 }
 

@@ -42,7 +42,7 @@ interface PolicyContext extends StoredPolicy {
 }
 
 /** Loaded on demand, because no other command needs the Cedar engine. */
-const platform = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
+const loadPlatform = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
 
 export async function policyCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -91,7 +91,7 @@ function run(context: PolicyContext, subcommand: string, argument: string | unde
 const shortHash = (hash: string): string => hash.slice(0, 12);
 
 async function check({ folder, json, surface }: PolicyContext): Promise<ExitCode> {
-  const { loadPolicy } = await platform();
+  const { loadPolicy } = await loadPlatform();
   const { set, cases, notes } = unwrap(await loadPolicy(folder, surface.now()));
   const document = {
     schema: 'skein.policy-check.v1',
@@ -114,7 +114,7 @@ async function check({ folder, json, surface }: PolicyContext): Promise<ExitCode
 }
 
 async function test({ folder, json, flags, surface }: PolicyContext): Promise<ExitCode> {
-  const { COVERAGE_MIN, loadPolicy, testPolicy } = await platform();
+  const { COVERAGE_MIN, loadPolicy, testPolicy } = await loadPlatform();
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
   const report = testPolicy(loaded);
   const covered = report.coverage >= COVERAGE_MIN;
@@ -140,7 +140,7 @@ async function test({ folder, json, flags, surface }: PolicyContext): Promise<Ex
 
 /** Evaluates recorded decisions again under the source policies, and lists those that would change. */
 async function shadow({ files, folder, json, flags, surface }: PolicyContext): Promise<ExitCode> {
-  const { loadPolicy, shadowPolicy } = await platform();
+  const { loadPolicy, shadowPolicy } = await loadPlatform();
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
   const report = shadowPolicy(loaded, files, flags.number('last') ?? undefined);
   emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.set.hash, ...report }, (style) => [
@@ -159,7 +159,7 @@ async function activateOrRollBack(
   { files, share, folder, json, flags, surface }: PolicyContext,
   subcommand: string,
 ): Promise<ExitCode> {
-  const { activatePolicy, loadPolicy, rollbackPolicy } = await platform();
+  const { activatePolicy, loadPolicy, rollbackPolicy } = await loadPlatform();
   const key = flags.text('key');
   if (key === null) {
     const problem: Problem = {
@@ -215,18 +215,18 @@ async function grantOrAccept(
   file: string | undefined,
 ): Promise<ExitCode> {
   const { files, flags, json, surface } = context;
-  const { acceptCapability, grantCapability, activeReviewers } = await platform();
+  const { acceptCapability, grantCapability, activeReviewers } = await loadPlatform();
   const usageError = (what: string): Error => failure('usage', what, 'skein policy --help');
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
   if (key == null || (subcommand === 'grant' ? to : principal) == null)
     throw usageError(`policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
-  const given = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
-  if (given === 'none' || (subcommand === 'accept' && given === null))
+  const givenCapability = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
+  if (givenCapability === 'none' || (subcommand === 'accept' && givenCapability === null))
     throw usageError(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
   const authorities = unwrap(activeReviewers(files));
   const common = { key: resolve(surface.cwd, key), authorities, now: surface.now() };
   if (subcommand === 'accept') {
-    const accepted = unwrap(acceptCapability(files, given!, { ...common, principal: principal! }));
+    const accepted = unwrap(acceptCapability(files, givenCapability!, { ...common, principal: principal! }));
     const shareProblem = await context.share();
     if (shareProblem !== null) throw new ProblemError(shareProblem);
     const { id, expires } = accepted;
@@ -242,7 +242,7 @@ async function grantOrAccept(
     throw usageError('a capability requires at least one --action and one --resource');
   const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
-  const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: given }));
+  const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: givenCapability }));
   // Always JSON, even on a terminal: the recipient needs it as a file.
   surface.stdout.write(`${JSON.stringify(granted, null, 2)}\n`);
   return 0;
@@ -262,9 +262,9 @@ async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
 function parseLimits(texts: readonly string[]): Record<string, number> | null {
   const limits: Record<string, number> = {};
   for (const text of texts) {
-    const [, field, units, part = ''] = /^([a-z_]{1,64})=(\d{1,11})(?:\.(\d{1,4}))?$/.exec(text) ?? [];
+    const [, field, units, fraction = ''] = /^([a-z_]{1,64})=(\d{1,11})(?:\.(\d{1,4}))?$/.exec(text) ?? [];
     if (field === undefined) return null;
-    limits[field] = Number(`${units}${part.padEnd(4, '0')}`);
+    limits[field] = Number(`${units}${fraction.padEnd(4, '0')}`);
   }
   return limits;
 }
@@ -274,7 +274,7 @@ function parseLimits(texts: readonly string[]): Record<string, number> | null {
  * decision, or for each case in a test file.
  */
 async function explain({ files, folder, json, surface }: PolicyContext, argument: string | undefined): Promise<ExitCode> {
-  const { findDecidedCase, explainCases, policyState } = await platform();
+  const { findDecidedCase, explainCases, policyState } = await loadPlatform();
   if (argument === undefined) {
     const { active, previous, changes } = unwrap(policyState(files));
     const history = changes.map(({ record: { kind, policy, evidence, at }, entry, by }) => {
@@ -301,7 +301,7 @@ async function explain({ files, folder, json, surface }: PolicyContext, argument
 }
 
 async function readTestCases(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
-  const { readCases } = await platform();
+  const { readCases } = await loadPlatform();
   const failed = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
     return { ok: false, problem: { kind, what, details, next } };
   };

@@ -25,8 +25,8 @@ const IMPACT: readonly (readonly [EventKind, string])[] = [
 
 export function formatPostmortem(subject: string | null, postmortem: Postmortem): readonly string[] {
   const { period, verified, ledgers } = postmortem;
-  const unread = ledgers.reduce((sum, { unreadable }) => sum + unreadable, 0);
-  const gap = `**This account may be incomplete:** ${plural(unread, 'entry is', 'entries are')} pruned, erased or encrypted.`;
+  const unreadableCount = ledgers.reduce((sum, { unreadable }) => sum + unreadable, 0);
+  const incompleteNotice = `**This account may be incomplete:** ${plural(unreadableCount, 'entry is', 'entries are')} pruned, erased or encrypted.`;
   return [
     `# Post-mortem${subject === null ? '' : `: ${/^\d+$/.test(subject) ? 'run ' : ''}${escapeMarkdown(subject)}`}`,
     '',
@@ -36,7 +36,7 @@ export function formatPostmortem(subject: string | null, postmortem: Postmortem)
     verified
       ? `${ledgers.length === 1 ? 'The ledger' : `The ${ledgers.length} ledgers`} passed verification.`
       : '**Verification failed, so the statements below cannot be relied on.** See Evidence.',
-    ...(unread === 0 ? [] : [gap]),
+    ...(unreadableCount === 0 ? [] : [incompleteNotice]),
     ...(period === null ? [] : [...formatImpact(postmortem), ...formatHalts(postmortem), ...formatTimeline(postmortem)]),
     ...formatEvidence(postmortem),
     ...section('Root cause and follow-up', [
@@ -71,12 +71,14 @@ function formatHalts({ halts }: Postmortem): readonly string[] {
 function formatHalt(halt: HaltAccount): readonly string[] {
   const { by, level, scope, reason, orderedAt, applied, before, during, lifted, recovered, timeToRecoverMs } = halt;
   const order = `${by} ordered ${level} for ${scope === 'global' ? 'everything' : scope}${reason === '' ? '' : ` ("${reason}")`}`;
-  const lead = formatDuration(Math.max(0, orderedAt - (before?.first.at ?? orderedAt)));
+  const timeBeforeHalt = formatDuration(Math.max(0, orderedAt - (before?.first.at ?? orderedAt)));
   return [
     `- At ${iso(orderedAt)}, ${escapeMarkdown(order)} (${cite(applied)}).`,
     ...(before === null
       ? []
-      : [`- Failures, denials and dead letters before it: ${before.count}, the first ${lead} earlier (${citeRange(before)}).`]),
+      : [
+          `- Failures, denials and dead letters before it: ${before.count}, the first ${timeBeforeHalt} earlier (${citeRange(before)}).`,
+        ]),
     `- **Time to halt: ${formatDuration(halt.timeToHaltMs)}**, from the order until the last host applied it (${cite(applied)}).`,
     ...(during === null ? [] : [`- Work completed before it was lifted: ${during.count} (${citeRange(during)}).`]),
     lifted === null

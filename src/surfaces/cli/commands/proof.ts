@@ -57,8 +57,8 @@ function readExpectedAnswer(flags: Parsed): Json | undefined {
  */
 function checkProof(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
   const verdict = checkMessageProof(proof, keys);
-  const own = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
-  const sent = own.filter((one) => answer === undefined || matchesAnswer(one, answer));
+  const fromSender = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
+  const sent = fromSender.filter((one) => answer === undefined || matchesAnswer(one, answer));
   const lacksSender = sender !== null && sent.length === 0;
   const text: Reply['text'] = (style) => {
     if (!verdict.sound) return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];

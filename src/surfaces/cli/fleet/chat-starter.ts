@@ -8,9 +8,9 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 
-const PACKAGE = fileURLToPath(new URL('../../../../', import.meta.url));
+const SKEIN_ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const FILES = ['chat.ts', 'scripted-model.ts', 'chat.html'];
-const PACKAGES = ['ai', '@ai-sdk/openai-compatible', '@hono/node-server', 'zod'];
+const CHAT_DEPENDENCIES = ['ai', '@ai-sdk/openai-compatible', '@hono/node-server', 'zod'];
 const VENDORED = 'vendor/skein';
 
 type Versions = Readonly<Record<string, string>>;
@@ -19,7 +19,7 @@ type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Versions>> &
 export async function writeChatStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { cwd } = surface;
   // The copies get the extension `.mts`, because the project's package.json may declare CommonJS.
-  const sources = await Promise.all(FILES.map((name) => readFile(join(PACKAGE, 'examples/chat', name), 'utf8')));
+  const sources = await Promise.all(FILES.map((name) => readFile(join(SKEIN_ROOT, 'examples/chat', name), 'utf8')));
   const files = new Map(
     FILES.map((name, i) => [name.replace(/\.ts$/, '.mts'), sources[i]!.replace("-model.ts'", "-model.mts'")]),
   );
@@ -35,9 +35,9 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
     scripts: _,
     devDependencies,
     ...manifest
-  } = JSON.parse(await readFile(join(PACKAGE, 'package.json'), 'utf8')) as Manifest;
+  } = JSON.parse(await readFile(join(SKEIN_ROOT, 'package.json'), 'utf8')) as Manifest;
   const versions: Versions = { ...devDependencies, ...manifest.dependencies };
-  const needed = Object.fromEntries(PACKAGES.map((name) => [name, `^${versions[name]!}`]));
+  const needed = Object.fromEntries(CHAT_DEPENDENCIES.map((name) => [name, `^${versions[name]!}`]));
   // A globally installed Skein cannot import the project's AI SDK (the package `ai`). So if the project has no Skein of its own,
   // Skein is copied into `vendor/skein`.
   const needsVendoring = !isInstalled('skein', cwd);
@@ -57,8 +57,8 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
     );
   await Promise.all([...files].map(([name, content]) => writeFile(join(cwd, name), content, { flag: 'wx' })));
   if (needsVendoring) {
-    const parts = ['dist', 'schema', 'LICENSE'].filter((name) => existsSync(join(PACKAGE, name)));
-    await Promise.all(parts.map((name) => cp(join(PACKAGE, name), join(cwd, VENDORED, name), { recursive: true })));
+    const parts = ['dist', 'schema', 'LICENSE'].filter((name) => existsSync(join(SKEIN_ROOT, name)));
+    await Promise.all(parts.map((name) => cp(join(SKEIN_ROOT, name), join(cwd, VENDORED, name), { recursive: true })));
     await writeFile(join(cwd, VENDORED, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
   }
   const install = ['npm install', ...(writesManifest ? [] : missing.map(([name, range]) => `"${name}@${range}"`))].join(' ');

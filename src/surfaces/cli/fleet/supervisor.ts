@@ -12,7 +12,7 @@ import { FileWatcher } from './file-watcher.ts';
 const SAME_SIGNAL_MS = 50; // a signal this soon is a duplicate: npm forwards the Ctrl-C that its child has already received
 const CLOSE_MS = 1_000;
 // Opening is retried, because a command such as `skein approve` briefly locks a stopped fleet's store.
-const [OPEN_ATTEMPTS, IN_USE_MS] = [5, 200];
+const [OPEN_ATTEMPTS, OPEN_RETRY_MS] = [5, 200];
 
 interface SupervisorOptions {
   readonly home: string;
@@ -99,7 +99,7 @@ export class Supervisor {
       return { ok: true, value: null };
     } catch (error) {
       if (attemptsLeft === 1 || !isInUse(error)) return { ok: false, problem: startProblem(error, definition.name, home) };
-      await sleep(IN_USE_MS);
+      await sleep(OPEN_RETRY_MS);
       return this.#open(definition, attemptsLeft - 1);
     }
   }

@@ -131,18 +131,18 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
     lines.push(
       `nothing${scope === 'global' ? '' : ` in ${clean(displayName(scope))}`} is running: the halt blocks the next start`,
     );
-  for (const top of report.elsewhere ?? [])
+  for (const workingTree of report.elsewhere ?? [])
     lines.push(
       style.paint(
         'alarm',
-        `Skein is running in another working tree, which this halt does not cover: run skein halt in ${clean(top)}`,
+        `Skein is running in another working tree, which this halt does not cover: run skein halt in ${clean(workingTree)}`,
       ),
     );
   if (unknown !== undefined) {
-    const [asked, running] = [displayName(scope), unknown.map(displayName)];
+    const [requestedScope, running] = [displayName(scope), unknown.map(displayName)];
     const runningList = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')})`;
-    const what = `nothing that is running matches ${asked}, so nothing was stopped${hint(asked, running)}${runningList}`;
-    lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(asked)}`);
+    const what = `nothing that is running matches ${requestedScope}, so nothing was stopped${hint(requestedScope, running)}${runningList}`;
+    lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(requestedScope)}`);
   } else if (acknowledgedMs !== null)
     lines.push(
       `${nodes ?? `all hosts${report.unreached === undefined ? '' : ' of this state directory'}`} acknowledged after ${acknowledgedMs} ms`,
@@ -167,8 +167,11 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
   const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;
   const requirement = liftedBy === 'thaw' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
   // By default a cluster has the single role `operator`, which any key may use, so there is no requirement to mention.
-  const isOpen = nodes !== null && roles.join() === 'operator';
-  return [...lines, `${style.paint('dim', 'to lift it:')}  ${liftCommand(report)}${isOpen ? '' : `  (requires ${requirement})`}`];
+  const anyoneMayLift = nodes !== null && roles.join() === 'operator';
+  return [
+    ...lines,
+    `${style.paint('dim', 'to lift it:')}  ${liftCommand(report)}${anyoneMayLift ? '' : `  (requires ${requirement})`}`,
+  ];
 }
 
 /** Shortens `fix-12 (da1599b9580f-18)` to `fix-12`. The suffix only distinguishes the programs of one task. */

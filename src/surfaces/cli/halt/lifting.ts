@@ -51,21 +51,21 @@ export function liftConfirmation(deployment: Deployment, flags: Parsed, surface:
 /** Reports each halt as lifted or as awaiting confirmations, then the remaining halts and the command to run next. */
 export function liftedText(reports: readonly ResumeReport[], deployment: Deployment, style: Style): string[] {
   const hasRuns = deployment.kind === 'directory' && mayHaveRuns(deployment);
-  const lifted = ({ id, scope, share }: ResumeReport): string => {
+  const liftedLine = ({ id, scope, share }: ResumeReport): string => {
     if (deployment.kind === 'postgres')
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue on every node`;
     if (share === 100 || (!hasRuns && !isMeshScope(scope)))
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue`;
-    const whole = scope === 'global' ? 'every run' : scope;
-    return `${id} is lifted: ${isMeshScope(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`;
+    const subject = scope === 'global' ? 'every run' : scope;
+    return `${id} is lifted: ${isMeshScope(scope) ? 'programs' : 'agents'} of ${subject} restart in stages: ${share} %, then 50 %, then all`;
   };
   const { scope, still } = reports.at(-1)!;
-  const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
+  const coveringHalt = still.find((row) => row.scope === 'global' || row.scope === scope);
   // A run that was drained or stopped does not resume by itself.
   const resumeRunCommand = `skein resume${scope.startsWith('run/') ? ` ${scope.slice('run/'.length)}` : ''}  (if the halt stopped a run)`;
-  const next = covers === undefined ? (hasRuns ? resumeRunCommand : 'skein status') : liftCommand(covers);
+  const next = coveringHalt === undefined ? (hasRuns ? resumeRunCommand : 'skein status') : liftCommand(coveringHalt);
   return [
-    ...reports.map((report) => clean(report.over ? lifted(report) : pendingConfirmationText(report))),
+    ...reports.map((report) => clean(report.over ? liftedLine(report) : pendingConfirmationText(report))),
     ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${formatHaltRow(row, style)}`)]),
     ...(reports.some(({ over }) => over) ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
   ];

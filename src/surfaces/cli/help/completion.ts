@@ -15,24 +15,24 @@ interface Entry extends Candidate {
 }
 
 export const SHELLS: Readonly<Record<string, (commands: Commands) => string>> = {
-  bash: (commands) => bash(completionEntries(commands)),
-  zsh: (commands) => zsh(completionEntries(commands)),
-  fish: (commands) => fish(completionEntries(commands)),
+  bash: (commands) => bashScript(completionEntries(commands)),
+  zsh: (commands) => zshScript(completionEntries(commands)),
+  fish: (commands) => fishScript(completionEntries(commands)),
 };
 
 /** Removes the backticks that mark code. */
-const plain = (text: string): string => text.replaceAll('`', '');
+const stripBackticks = (text: string): string => text.replaceAll('`', '');
 
 function completionEntries(commands: Commands): Entry[] {
   const entries = Object.entries(commands).map(([name, { summary, subcommands = [], flags }]) => ({
     name,
     summary,
-    subcommands: subcommands.map(([usage, text]) => ({ name: usage.split(' ')[0]!, summary: plain(text) })),
+    subcommands: subcommands.map(([usage, text]) => ({ name: usage.split(' ')[0]!, summary: stripBackticks(text) })),
     flags: Object.entries({ ...flags, ...COMMON }).map(([long, flag]) => ({
       ...(flag.accepts?.choices && { choices: flag.accepts.choices }),
       ...flag,
       name: long,
-      summary: plain(flag.help),
+      summary: stripBackticks(flag.help),
     })),
   }));
   return [
@@ -46,7 +46,7 @@ const names = (words: readonly Candidate[]): string => words.map(({ name }) => n
 const spellings = ({ name, short }: Flag & Candidate): string[] => [`--${name}`, ...(short === undefined ? [] : [`-${short}`])];
 
 /** Needs neither the bash-completion package nor anything newer than bash 3.2, which macOS ships. */
-function bash(entries: readonly Entry[]): string {
+function bashScript(entries: readonly Entry[]): string {
   // `valued` lists the flags that take a value, so that the script does not mistake such a value for a subcommand.
   const commandCases = entries.map(({ name, subcommands, flags }) => {
     const valued = flags.filter(({ type }) => type === 'string').flatMap(spellings);
@@ -95,7 +95,7 @@ complete -o default -F _skein skein
 }
 
 /** Works both when evaluated and as a file named `_skein` in `fpath`. */
-function zsh(entries: readonly Entry[]): string {
+function zshScript(entries: readonly Entry[]): string {
   const described = (words: readonly Candidate[]): string =>
     words.map(({ name, summary }) => shellWord(`${name}:${summary}`)).join(' ');
   const cases = entries.map(
@@ -135,7 +135,7 @@ function zshFlag(flag: Flag & Candidate): string[] {
   });
 }
 
-function fish(entries: readonly Entry[]): string {
+function fishScript(entries: readonly Entry[]): string {
   const quote = (text: string): string => `'${text.replaceAll(/['\\]/g, '\\$&')}'`;
   const lines = entries.flatMap(({ name, summary, subcommands, flags }) => [
     `complete -c skein -f -n '__skein_at' -a ${name} -d ${quote(summary)}`,

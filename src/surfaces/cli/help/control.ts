@@ -8,12 +8,12 @@ import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import { ON_CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
-const TARGET = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
-const TARGETS =
+const TARGET_USAGE = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
+const TARGET_HELP =
   'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in the state directory. In the home of a cluster node, or with `--store`, the order covers every node of the database, and each is listed as acknowledged or silent.';
 
 /** The flags that `halt`, `reduce` and `freeze` share. */
-const ORDER: Flags = {
+const HALT_ORDER_FLAGS: Flags = {
   reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
   key: { ...KEY.key, default: 'SKEIN_OPERATOR_KEY, or the key of the state directory' },
   ...HOME,
@@ -22,15 +22,15 @@ const ORDER: Flags = {
 
 export const CONTROL: Commands = {
   halt: {
-    usage: TARGET,
+    usage: TARGET_USAGE,
     argumentsMax: 1,
     summary: 'Stop agents immediately',
     description: [
       'Kills the agents and everything that they started, even if their host is unresponsive. The halt is recorded on disk, and nothing that it covers starts until `skein resume halt/N` lifts it. Exits with 1 if a process did not confirm the stop, a peer in another state directory was not reached, or nothing matches the target.',
-      TARGETS,
+      TARGET_HELP,
     ],
     flags: {
-      ...ORDER,
+      ...HALT_ORDER_FLAGS,
       kill: { type: 'boolean', help: 'Make the halt permanent: it can never be lifted' },
       list: { type: 'boolean', help: 'List the active halts, drains and freezes; stop nothing' },
     },
@@ -44,33 +44,33 @@ export const CONTROL: Commands = {
     load: async () => (await import('../halt/commands/halt.ts')).haltCommand,
   },
   reduce: {
-    usage: TARGET,
+    usage: TARGET_USAGE,
     argumentsMax: 1,
     summary: 'Drain: start no new agents and land finished work',
     description: [
       'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
-      TARGETS,
+      TARGET_HELP,
     ],
-    flags: ORDER,
+    flags: HALT_ORDER_FLAGS,
     examples: [['skein reduce run/12', 'Drain one run']],
     guide: 'guides/halt.md',
     load: async () => (await import('../halt/commands/reduce.ts')).reduceCommand,
   },
   freeze: {
-    usage: TARGET,
+    usage: TARGET_USAGE,
     argumentsMax: 1,
     summary: 'Pause new work until skein thaw',
     description: [
       'Lets running agents and handlers finish, and finished changes land. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
-      TARGETS,
+      TARGET_HELP,
     ],
-    flags: ORDER,
+    flags: HALT_ORDER_FLAGS,
     examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
     guide: 'guides/halt.md',
     load: async () => (await import('../halt/commands/freeze.ts')).freezeCommand,
   },
   thaw: {
-    usage: TARGET,
+    usage: TARGET_USAGE,
     argumentsMax: 1,
     summary: 'End a freeze',
     description: [

@@ -64,17 +64,17 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
   if (cancelled !== undefined) return ['cancelled', ''];
   if (requested !== undefined) return ['approval', `${format(approval)} requested: ${format(requested)}`];
   if (approval !== undefined)
-    return ['approval', `${format(approval)}: ${fields(body, ['decision', 'verdict', 'by', 'comment'])}`];
+    return ['approval', `${format(approval)}: ${formatFields(body, ['decision', 'verdict', 'by', 'comment'])}`];
   if (body['budget_exhausted'] !== undefined) return ['budget', `the budget of ${format(body['budget_exhausted'])} is exhausted`];
   if (typeof body['flag'] === 'string') {
     const to = body['value'] === null ? 'reset' : `set to ${JSON.stringify(body['value'])} for ${format(body['percent'])} %`;
-    return ['flag', `${body['flag']} ${to}, ${fields(body, ['by', 'reason'])}`];
+    return ['flag', `${body['flag']} ${to}, ${formatFields(body, ['by', 'reason'])}`];
   }
   const rest = Object.keys(body).filter((key) => !['agent', 'message', 'took'].includes(key));
-  return ['other', fields(body, rest)];
+  return ['other', formatFields(body, rest)];
 }
 
-function fields(body: Body, keys: readonly string[]): string {
+function formatFields(body: Body, keys: readonly string[]): string {
   return keys.flatMap((key) => ((body[key] ?? '') === '' ? [] : `${key} ${format(body[key])}`)).join(', ');
 }
 

@@ -41,7 +41,7 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
 export function attentionLines(attention: readonly Attention[], fleets: readonly string[], style: Style): string[] {
   if (attention.length === 0) return ['nothing needs attention'];
   // A halt scope is written `fleet/NAME` for a plain flow too. Show it as `flow/NAME` if NAME is not a fleet.
-  const named = (text: string): string =>
+  const relabelFlowScopes = (text: string): string =>
     text.replaceAll(
       /(?<=\s)fleet\/([^\s/:]+)(?=[\s:]|$)/g,
       (_, name: string) => `${fleets.includes(name) ? 'fleet' : 'flow'}/${name}`,
@@ -49,10 +49,10 @@ export function attentionLines(attention: readonly Attention[], fleets: readonly
   const entries = attention.map(({ kind, subject, what, next }) => {
     const fleet = owningFleet(subject, fleets);
     const owner = fleet === null ? subject.replace(FLOW_HOST, 'flow ') : `fleet ${fleet}`;
-    const line = kind === 'halt' ? named(what) : subject === '' ? what : `${owner}: ${what}`;
+    const line = kind === 'halt' ? relabelFlowScopes(what) : subject === '' ? what : `${owner}: ${what}`;
     return [
       style.paint('alarm', `  ${symbol(style, 'open')} ${clean(line)}`),
-      ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(named(next))}`]),
+      ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(relabelFlowScopes(next))}`]),
     ];
   });
   return [style.paint('strong', 'needs attention'), ...[...new Map(entries.map((one) => [one.join(), one])).values()].flat()];

@@ -25,17 +25,17 @@ export async function checkpoint(
   const scope = flags.text('scope') ?? personAgent().replace(/^agent:[^/]+/, 'agent');
   const noSuchScope = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;
   if (given === undefined) {
-    const made = await memoryCheckpoint(options, scope);
-    if (made === null) throw new ProblemError(noSuchScope);
+    const encoded = await memoryCheckpoint(options, scope);
+    if (encoded === null) throw new ProblemError(noSuchScope);
     // A checkpoint that starts with `-` would be mistaken for a flag when it is passed back. In base64, `+` decodes to the same
     // value.
-    const printed = made.replace(/^-/, '+');
+    const printed = encoded.replace(/^-/, '+');
     return print({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: printed }, () => [printed]);
   }
-  const found = await compareWithCheckpoint(options, scope, given);
-  if (found === null) throw new ProblemError(noSuchScope);
-  print({ schema: 'skein.memory-compared.v1', scope, found }, (style) => [
-    `${symbol(style, found === 'same' ? 'landed' : 'refused')} ${COMPARISON_TEXTS[found]}`,
+  const comparison = await compareWithCheckpoint(options, scope, given);
+  if (comparison === null) throw new ProblemError(noSuchScope);
+  print({ schema: 'skein.memory-compared.v1', scope, found: comparison }, (style) => [
+    `${symbol(style, comparison === 'same' ? 'landed' : 'refused')} ${COMPARISON_TEXTS[comparison]}`,
   ]);
-  return found === 'same' ? 0 : 1;
+  return comparison === 'same' ? 0 : 1;
 }

@@ -98,12 +98,12 @@ export async function memoryCommand(flags: Parsed, surface: Surface): Promise<Ex
   if (socket !== null) return runInAttempt(socket, flags, print);
   // With `create`, a state directory that the user named need not exist yet, and then counts as having no memories. `forget`
   // allows that only with `--all`.
-  const found = unwrap(
+  const home = unwrap(
     resolveHome(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
   );
   try {
-    const ended = await run(action, words, found, flags, { surface, json, say: print });
-    return ended.ok ? ended.value : fail(surface, json, ended.problem);
+    const outcome = await dispatch(action, words, home, flags, { surface, json, say: print });
+    return outcome.ok ? outcome.value : fail(surface, json, outcome.problem);
   } catch (error) {
     throw new ProblemError(memoryFailure(error).problem);
   }
@@ -113,7 +113,7 @@ export async function memoryCommand(flags: Parsed, surface: Surface): Promise<Ex
  * Runs a subcommand. Those that can span several stores (`group`, `forget`, `recall`) come first. The rest work on one chosen
  * store.
  */
-async function run(
+async function dispatch(
   action: string,
   words: readonly string[],
   home: string,
@@ -122,11 +122,11 @@ async function run(
 ): Promise<Outcome<ExitCode>> {
   const { surface, json, say: print } = output;
   if (action === 'group') return group(home, words, flags, print);
-  const named = flags.text('host');
+  const hostName = flags.text('host');
   // The repository's default store also holds lessons from its runs. Add those of recent runs before using it.
-  const includesRuns = named === null && flags.text('home') === null;
+  const includesRuns = hostName === null && flags.text('home') === null;
   if (includesRuns && action !== 'forget') await learnFromRuns(home);
-  const targets = selectMemories(home, named);
+  const targets = selectMemories(home, hostName);
   const scope = flags.text('scope');
   const forgetsWithoutIds = action === 'forget' && words.length === 0;
   const user = flags.text('user');
@@ -138,12 +138,12 @@ async function run(
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, print);
   if (targets.length > 0 && forgetsWithoutIds) return forgetScope(targets, scope!, print);
   if (action === 'forget' && !forgetsWithoutIds) return forget(home, targets, words, print);
-  const isMember = action === 'vote' || action === 'agreement' || flags.on('consensus');
-  const creates = !isMember && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
-  const target = chooseMemory(home, targets, action, creates && named === null);
+  const usesConsensus = action === 'vote' || action === 'agreement' || flags.on('consensus');
+  const creates = !usesConsensus && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
+  const target = chooseMemory(home, targets, action, creates && hostName === null);
   const { options } = target;
   // These commands connect to the other members of the store's consensus group.
-  if (isMember) return runConsensusCommand(action, target, { words, flags, surface, say: print });
+  if (usesConsensus) return runConsensusCommand(action, target, { words, flags, surface, say: print });
   if (action === 'rekey') await refuseIfOpen(target, action);
   if (action === 'serve') return done(await withTraceExport(surface, () => serve(options, flags)));
   if (action === 'sync') return done(await withTraceExport(surface, () => sync(options, words, flags, surface, json)));
@@ -159,7 +159,7 @@ async function run(
     );
   }
   if (action === 'checkpoint') return done(await checkpoint(options, words, flags, print));
-  const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
+  const otherHosts = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
   const isUniversal = scope === null ? action !== 'share' && isFleetMemory(target) : scope === 'universal';
   // In a consensus group, a write to the scope `universal` is only a proposal. `printWithHost` adds a note about that to the
   // result, and names the stores that were not chosen.
@@ -170,9 +170,9 @@ async function run(
       ...(destination.proposed
         ? ['only proposed: it is recalled once the consensus group agrees; skein memory agreement ID waits for that']
         : []),
-      ...(others.length === 0
+      ...(otherHosts.length === 0
         ? []
-        : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),
+        : [style.paint('dim', clean(`other memories here: ${otherHosts.join(', ')}; select one with --host`))]),
     ]);
   // Imports into a fleet's store default to the scope `universal`, because the fleet's agents cannot see the user's private
   // scope.

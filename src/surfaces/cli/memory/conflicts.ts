@@ -22,10 +22,11 @@ export async function conflicts(
   flags: Parsed,
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const only = await findScope(opened, flags.text('scope'));
+  const scopeFilter = await findScope(opened, flags.text('scope'));
   // `--scope` also selects the scopes whose names extend it after a `/` or `|`.
   const open = (await opened.conflicts()).filter(
-    ({ scope }) => only === null || scope === only || scope.startsWith(`${only}/`) || scope.startsWith(`${only}|`),
+    ({ scope }) =>
+      scopeFilter === null || scope === scopeFilter || scope.startsWith(`${scopeFilter}/`) || scope.startsWith(`${scopeFilter}|`),
   );
   const listed = open.map(({ question, sides, ...rest }) => ({
     ...rest,
@@ -63,7 +64,7 @@ const NAMED_CHOICES = ['local', 'remote', 'newest', 'highest-confidence', 'merge
  * Words that look like an attempt to choose a side, such as `ours` or `#1`, but are not valid choices. They must not be stored as
  * the corrected text.
  */
-const MISTAKEN =
+const MISTAKEN_CHOICE =
   /^(ours|theirs|mine|latest|newer|older|oldest|first|second|last|left|right|all|none|neither|keep|skip|null|undefined|(keep|take|side) \S+|#\d\d?|\d\d?[.),]|\[object object\])$/;
 const COMMAND_TIMEOUT_MS = 120_000;
 
@@ -122,7 +123,7 @@ function parseVerdict(choice: string, { sides }: memory.Conflict): memory.Verdic
   if (/^\d{1,2}$/.test(word)) return Number(word) >= 1 && Number(word) <= sides.length ? { side: Number(word) - 1 } : choices;
   const near = nearest(word, NAMED_CHOICES);
   if (near !== null) return `"${choice}" is not a choice; did you mean ${near}?`;
-  return word === '' || MISTAKEN.test(word) ? choices : { text: choice };
+  return word === '' || MISTAKEN_CHOICE.test(word) ? choices : { text: choice };
 }
 
 function parseNamedChoice(word: string): (typeof NAMED_CHOICES)[number] | undefined {

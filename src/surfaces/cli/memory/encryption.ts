@@ -46,9 +46,9 @@ export async function encrypt(
     }
   }
   // The id of an encrypted federation is its name, `~` and a suffix.
-  const known = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
+  const existing = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
   const { id, scope } =
-    known === undefined ? await opened.federateEncrypted(name) : { id: known.id, scope: `collective/${known.id}` };
+    existing === undefined ? await opened.federateEncrypted(name) : { id: existing.id, scope: `collective/${existing.id}` };
   // oxlint-disable-next-line no-await-in-loop -- each is a decision of its own
   for (const [each, role] of invited) await opened.admit(id, each, role);
   const count = (role: string): number => invited.filter(([, each]) => each === role).length;

@@ -27,8 +27,8 @@ export async function forgetAll(
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
   // If the unnamed default store was deleted, warn about the runs that used it, because their transcripts may quote it.
   const runs = hosts.length < targets.length ? runsThatUsed(home, null) : [];
-  const quoting = runs.length === 0 ? {} : { runs };
-  return print({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts, ...quoting }, () => [
+  const runsField = runs.length === 0 ? {} : { runs };
+  return print({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts, ...runsField }, () => [
     targets.length > 0 ? clean(`deleted ${names.join(', ')}; other replicas keep their data`) : 'there is no memory to delete',
     ...runs.map(quotingRunWarning),
   ]);

@@ -35,8 +35,14 @@ export async function forget(
     ),
   );
   const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
-  const all = (list: 'erased' | 'recipients' | 'sameText'): string[] => [...new Set(results.flatMap((each) => each[list]))];
-  const [erased, recipients, sameText] = [all('erased'), all('recipients'), all('sameText')];
+  const uniqueAcrossStores = (list: 'erased' | 'recipients' | 'sameText'): string[] => [
+    ...new Set(results.flatMap((each) => each[list])),
+  ];
+  const [erased, recipients, sameText] = [
+    uniqueAcrossStores('erased'),
+    uniqueAcrossStores('recipients'),
+    uniqueAcrossStores('sameText'),
+  ];
   const notErased = [...new Map(results.flatMap(({ kept }) => kept).map((each) => [each.id, each])).values()];
   const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) {
@@ -108,8 +114,8 @@ export async function forgetScope(targets: readonly Target[], scope: string, pri
   // Open an unencrypted named store with an empty passphrase. A passphrase from the environment would encrypt the store, and the
   // program that owns it may not know that passphrase.
   const { options, stored } = target!;
-  const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
-  const count = await dropScope({ ...options, ...plain }, scope);
+  const passphraseOverride = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
+  const count = await dropScope({ ...options, ...passphraseOverride }, scope);
   return done(
     print({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count, otherHosts: hosts }, () => [
       clean(`removed ${plural(count, 'memory', 'memories')} of ${scope} from this replica; their owner keeps them`),

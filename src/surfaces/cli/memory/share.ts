@@ -19,9 +19,9 @@ export async function share(
   flags: Parsed,
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const [scope, other] = [await findScope(opened, flags.text('scope')), flags.text('with')];
+  const [scope, recipient] = [await findScope(opened, flags.text('scope')), flags.text('with')];
   const id = words[0];
-  if (id === undefined || (scope === null) === (other === null)) {
+  if (id === undefined || (scope === null) === (recipient === null)) {
     return usage(
       'skein memory share requires a memory id and either --scope or --with',
       'skein memory share ID --scope universal, or --with agent:REALM/NAME',
@@ -40,9 +40,9 @@ export async function share(
   const answer =
     scope !== null
       ? await opened.say(memory.PromoteIntent, { id, scope, ...transform })
-      : await opened.say(memory.ShareIntent, { ids: [id], with: other!, permission: 'read', ...transform });
+      : await opened.say(memory.ShareIntent, { ids: [id], with: recipient!, permission: 'read', ...transform });
   if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? memoryNotFound(id) : refused(answer);
-  const to = scope ?? other!;
+  const to = scope ?? recipient!;
   return done(
     print({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
       `${symbol(style, 'landed')} ${scope === null ? 'offered a copy to' : 'copied to'} ${to}`,

@@ -19,24 +19,24 @@ export async function stats(
   _flags: Parsed,
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const found = await opened.stats();
+  const statistics = await opened.stats();
   const offers = (await opened.offers()).length;
-  const { health, peers, sync } = found;
+  const { health, peers, sync } = statistics;
   return done(
     print(
       {
         schema: 'skein.memory-stats.v1',
-        ...found,
+        ...statistics,
         offers,
         peers: peers.map((each) => ({ ...each, equalAt: iso(each.equalAt), since: iso(each.since) })),
       },
       (style) => [
-        `${plural(found.engrams, 'memory', 'memories')} by ${plural(found.authors, 'author')} in ${plural(found.scopes.length, 'scope')}, ${bytes(found.bytes)} of signed operations`,
-        found.contested === 0
+        `${plural(statistics.engrams, 'memory', 'memories')} by ${plural(statistics.authors, 'author')} in ${plural(statistics.scopes.length, 'scope')}, ${bytes(statistics.bytes)} of signed operations`,
+        statistics.contested === 0
           ? 'no open conflicts'
           : style.paint(
               'conflict',
-              `${symbol(style, 'conflict')} ${plural(found.contested, 'open conflict')}: skein memory conflicts`,
+              `${symbol(style, 'conflict')} ${plural(statistics.contested, 'open conflict')}: skein memory conflicts`,
             ),
         ...(offers === 0 ? [] : [`${plural(offers, 'offer')} pending: skein memory accept`]),
         ...(peers.length === 0 ? [style.paint('dim', 'no other replicas; to add one: skein memory sync DIRECTORY')] : []),
@@ -55,7 +55,7 @@ export async function stats(
           [4, 1],
           0,
         ),
-        ...found.troubles.map(({ who, what, scope }) => style.paint('alarm', clean(`${who} ${what} (${scope})`))),
+        ...statistics.troubles.map(({ who, what, scope }) => style.paint('alarm', clean(`${who} ${what} (${scope})`))),
         ...(peers.length === 0
           ? []
           : [

@@ -31,19 +31,19 @@ export async function sync(
   surface: Surface,
   json: boolean,
 ): Promise<ExitCode> {
-  const [where] = words;
-  if (where === undefined) {
+  const [peerArgument] = words;
+  if (peerArgument === undefined) {
     const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
     throw failure('usage', 'skein memory sync requires a directory or a command', next);
   }
-  const directory = resolve(surface.cwd, where);
+  const directory = resolve(surface.cwd, peerArgument);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
-  if (!isDirectory && !where.includes(' ')) {
-    throw failure('usage', `${where} is neither a directory nor a command`, 'skein memory sync ../other-clone');
+  if (!isDirectory && !peerArgument.includes(' ')) {
+    throw failure('usage', `${peerArgument} is neither a directory nor a command`, 'skein memory sync ../other-clone');
   }
-  const local = isDirectory ? findSyncPeer(directory, options) : null;
-  if (local?.ok === false) throw new ProblemError(local.problem);
-  const created = local?.value.isNew === true ? local.value.options.home : null;
+  const localPeer = isDirectory ? findSyncPeer(directory, options) : null;
+  if (localPeer?.ok === false) throw new ProblemError(localPeer.problem);
+  const created = localPeer?.value.isNew === true ? localPeer.value.options.home : null;
   const scope = flags.text('scope');
   // A `Sharing` is a function that returns the scopes to offer to a given peer. Its result's `only` limits the sync to those
   // scopes.
@@ -51,7 +51,7 @@ export async function sync(
   // Whether a full scope name matches a short `--scope`: `universal`, `agent`, or the name under which a shared scope was
   // created. A shared scope's full name is `collective/NAME~SUFFIX`.
   const matchesScope = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
-  const wanted: Sharing =
+  const requestedSharing: Sharing =
     scope === null || scope.includes('/')
       ? withNamedScope(shared, scope)
       : (peer) => {
@@ -60,36 +60,37 @@ export async function sync(
           const universal = scope === 'universal' && !all.only ? [scope] : [];
           return { ...all, scopes: [...new Set([...universal, ...all.scopes.filter(matchesScope)])], only: true };
         };
-  const hook = flags.text('on-conflict');
+  const conflictCommand = flags.text('on-conflict');
   let peerStderr = '';
   let resolvedCount = 0;
   // After the transfer, pass each conflict to the `--on-conflict` command. Returning true has the resolutions synced too.
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = resolvedCount;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
-    if (hook !== null)
-      for (const each of await opened.conflicts()) if (await resolveWithCommand(opened, each, hook)) resolvedCount += 1;
+    if (conflictCommand !== null)
+      for (const each of await opened.conflicts())
+        if (await resolveWithCommand(opened, each, conflictCommand)) resolvedCount += 1;
     return resolvedCount > before;
   };
   const progress = syncProgressDisplay(surface);
   const hooks = { onSynced, onProgress: progress.show, ...readTrust(flags) };
   let result: StreamSync;
   try {
-    if (local !== null) {
-      const other = local.value.options;
+    if (localPeer !== null) {
+      const other = localPeer.value.options;
       const offered = withNamedScope(sharing(other), scope);
       const [near, far] = duplexPair();
       const asStreams = (stream: Duplex) => ({ readable: stream, writable: stream });
       const serving = syncOverStream(asStreams(far), other, offered, 'serves');
-      const asking = syncOverStream(asStreams(near), options, wanted, 'asks', hooks);
+      const asking = syncOverStream(asStreams(near), options, requestedSharing, 'asks', hooks);
       // The side that fails first reports the cause, and both must have closed before the command ends.
       // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
       [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
     } else {
-      const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });
+      const child = spawn('/bin/sh', ['-c', peerArgument], { stdio: ['pipe', 'pipe', 'pipe'] });
       child.stderr.on('data', (chunk: Buffer) => (peerStderr = (peerStderr + chunk.toString()).slice(-2000)));
       const stream = { readable: child.stdout, writable: child.stdin };
-      result = await syncOverStream(stream, options, wanted, 'asks', hooks).catch((error: unknown) => {
+      result = await syncOverStream(stream, options, requestedSharing, 'asks', hooks).catch((error: unknown) => {
         child.kill();
         throw error;
       });
@@ -97,7 +98,7 @@ export async function sync(
   } catch (error) {
     progress.end();
     const details = peerStderr.trim() === '' ? [] : peerStderr.trim().split('\n').slice(-3);
-    const what = `sync with ${where} failed: ${(error as Error).message}`;
+    const what = `sync with ${peerArgument} failed: ${(error as Error).message}`;
     throw failure('missing', what, 'check the peer, then run the sync again; it resumes where it stopped', details);
   }
   progress.end();
@@ -110,7 +111,7 @@ export async function sync(
     json,
     {
       schema: 'skein.memory-synced.v1',
-      where,
+      where: peerArgument,
       peer,
       key,
       authenticated,

@@ -21,10 +21,10 @@ export interface Transfer {
   readonly defaultScope: string;
 }
 
-export async function transfer(action: string, opened: MemoryAccess, given: Transfer): Promise<Outcome<ExitCode>> {
-  const format = given.flags.value<'jsonl' | 'markdown'>('format');
+export async function transfer(action: string, opened: MemoryAccess, context: Transfer): Promise<Outcome<ExitCode>> {
+  const format = context.flags.value<'jsonl' | 'markdown'>('format');
   try {
-    return await (action === 'import' ? importFiles : exportFile)(opened, given, format === null ? {} : { format });
+    return await (action === 'import' ? importFiles : exportFile)(opened, context, format === null ? {} : { format });
   } catch (error) {
     if (error instanceof InvalidOptionError) return usage(error.message, 'skein help memory');
     if (!(error instanceof MemoryImportError)) throw error;
@@ -38,8 +38,8 @@ export async function transfer(action: string, opened: MemoryAccess, given: Tran
 
 type Format = { readonly format?: 'jsonl' | 'markdown' };
 
-async function importFiles(opened: MemoryAccess, given: Transfer, format: Format): Promise<Outcome<ExitCode>> {
-  const { words, flags, surface, say, agent, defaultScope } = given;
+async function importFiles(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
+  const { words, flags, surface, say: print, agent, defaultScope } = context;
   if (words.length === 0 || (words.length > 1 && words.includes('-')))
     return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
   const scope = flags.text('scope');
@@ -51,15 +51,15 @@ async function importFiles(opened: MemoryAccess, given: Transfer, format: Format
   });
   const { imported, skipped, replaced = 0, warnings } = result;
   return done(
-    say({ schema: 'skein.memory-imported.v1', ...result }, (style) => [
+    print({ schema: 'skein.memory-imported.v1', ...result }, (style) => [
       `${symbol(style, 'landed')} imported ${plural(imported, 'memory', 'memories')}${skipped === 0 ? '' : `; ${skipped} already known`}${replaced === 0 ? '' : `; ${replaced} replaced or deleted`}`,
       ...warnings.map((warning) => style.paint('dim', clean(warning))),
     ]),
   );
 }
 
-async function exportFile(opened: MemoryAccess, given: Transfer, format: Format): Promise<Outcome<ExitCode>> {
-  const { words, flags, surface, say, agent } = given;
+async function exportFile(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
+  const { words, flags, surface, say: print, agent } = context;
   const [file = '-'] = words;
   const scope = flags.text('scope');
   const options = {
@@ -80,7 +80,7 @@ async function exportFile(opened: MemoryAccess, given: Transfer, format: Format)
     return done(0);
   }
   return done(
-    say({ schema: 'skein.memory-exported.v1', file, ...result }, (style) => [
+    print({ schema: 'skein.memory-exported.v1', file, ...result }, (style) => [
       `${symbol(style, 'landed')} exported ${plural(result.exported, 'memory', 'memories')} to ${clean(file)}`,
       ...notes.map((note) => style.paint('dim', note)),
     ]),

@@ -55,7 +55,7 @@ export async function askAgents(request: MeshCommandRequest, flags: Parsed, surf
     throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
   if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
     throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
-  const asked: MeshCommandRequest = {
+  const fullRequest: MeshCommandRequest = {
     ...request,
     text: flags.words.join(' '),
     ...(target === undefined ? {} : { target }),
@@ -70,7 +70,7 @@ export async function askAgents(request: MeshCommandRequest, flags: Parsed, surf
     ...(at === null ? {} : { at }),
     ...(flags.on('yes') ? { approvedBy: surface.env['USER'] ?? 'operator' } : {}),
   };
-  return askMesh(asked, flags, surface);
+  return askMesh(fullRequest, flags, surface);
 }
 
 /**
@@ -90,11 +90,11 @@ export async function memberCommandsIfFleet(flags: Parsed, surface: Surface, isM
 /** Sends one request and prints the answer. Exits with 1 if the mesh could not carry it out. */
 export async function askMesh(request: MeshCommandRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const place = findProjectRoot(surface.cwd);
+  const projectRoot = findProjectRoot(surface.cwd);
   const members = request.verb === 'status' && request.target === 'mesh' ? await memberCommandsIfFleet(flags, surface) : null;
   if (members !== null) return members.listMembers(flags, surface);
   if (PLANNED_COMMANDS.has(request.verb)) {
-    const plan = unwrap(await callMesh(place, { ...request, plan: true }));
+    const plan = unwrap(await callMesh(projectRoot, { ...request, plan: true }));
     if (!plan.ok || flags.on('dry-run')) return printAnswer(request.verb, plan, json, surface);
     const planLines = plan.says.map(({ text }) => text);
     if (RELAXING_COMMANDS.has(request.verb) && !flags.on('yes')) {
@@ -105,10 +105,10 @@ export async function askMesh(request: MeshCommandRequest, flags: Parsed, surfac
       for (const text of planLines) surface.stderr.write(`${wrap(style, clean(text), 0).join('\n')}\n`);
     }
   }
-  const answer = unwrap(await callMesh(place, request));
+  const answer = unwrap(await callMesh(projectRoot, request));
   const { jobs = [] } = answer;
   if (jobs.length === 0 || request.verb === 'jobs') return printAnswer(request.verb, answer, json, surface);
-  return followJobs(request.verb, answer, jobs, place, json, surface);
+  return followJobs(request.verb, answer, jobs, projectRoot, json, surface);
 }
 
 /**
@@ -118,7 +118,7 @@ export async function askMesh(request: MeshCommandRequest, flags: Parsed, surfac
 export async function watchMesh(surface: Surface, stopped: Promise<unknown>): Promise<Problem | null> {
   const painter = new Painter((text) => surface.stdout.write(text));
   const style = streamStyle(surface, surface.stdout);
-  const gone = stopped.then(() => 'left' as const);
+  const stopRequested = stopped.then(() => 'left' as const);
   let before: MeshTop | null = null;
   for (;;) {
     // oxlint-disable-next-line no-await-in-loop -- one look after another
@@ -128,7 +128,7 @@ export async function watchMesh(surface: Surface, stopped: Promise<unknown>): Pr
     painter.paint(meshNews(before, top, style), meshFrame(top, top.at, style));
     before = top;
     // oxlint-disable-next-line no-await-in-loop
-    if ((await Promise.race([gone, delay(surface, REFRESH_MS)])) === 'left') return null;
+    if ((await Promise.race([stopRequested, delay(surface, REFRESH_MS)])) === 'left') return null;
   }
 }
 
@@ -136,8 +136,8 @@ export async function watchMesh(surface: Surface, stopped: Promise<unknown>): Pr
 async function followJobs(
   command: string,
   initial: MeshCommandReply,
-  first: readonly number[],
-  place: string,
+  initialJobs: readonly number[],
+  projectRoot: string,
   json: boolean,
   surface: Surface,
 ): Promise<ExitCode> {
@@ -148,19 +148,19 @@ async function followJobs(
   let interrupt = (): void => {};
   const stopped = new Promise<'left'>((resolve) => (interrupt = () => resolve('left')));
   const stopListening = surface.onSignal(() => interrupt());
-  let jobs = first;
-  const past: MeshCommandReply['says'][number][] = [];
+  let jobs = initialJobs;
+  const finishedStageLines: MeshCommandReply['says'][number][] = [];
   try {
     for (;;) {
       const answers: MeshCommandReply[] = [];
       for (const job of jobs) {
         // oxlint-disable-next-line no-await-in-loop -- a few, in their order
-        const answer = unwrap(await callMesh(place, { verb: 'job', job }));
+        const answer = unwrap(await callMesh(projectRoot, { verb: 'job', job }));
         answers.push(answer);
       }
       const all: MeshCommandReply = {
         ok: answers.every(({ ok }) => ok),
-        says: [...past, ...answers.flatMap(({ says }) => says)],
+        says: [...finishedStageLines, ...answers.flatMap(({ says }) => says)],
         data: answers.length === 1 ? answers[0]!.data : answers.map(({ data }) => data),
       };
       if (answers.every((each) => each.jobs === undefined)) {
@@ -172,7 +172,7 @@ async function followJobs(
       // stays in the list so that its final output is still shown.
       const next = answers.flatMap((answer, i) => answer.jobs ?? [jobs[i]!]);
       // Keep the output of a finished stage above that of the next.
-      for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) past.push(...says);
+      for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) finishedStageLines.push(...says);
       jobs = next;
       // oxlint-disable-next-line no-await-in-loop
       if ((await Promise.race([stopped, delay(surface, FOLLOW_MS)])) === 'left') {

@@ -23,9 +23,9 @@ import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
 
 const SHOWN_MAX = 10;
 /** Matches the reason given for a single member that a halt, a policy or a budget stopped. */
-const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
+const MEMBER_VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
 /** Matches the reason given when the mesh refuses the whole action, because of its degraded mode or its circuit breaker. */
-const REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
+const MESH_REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
 
 interface Call<Options> {
   readonly connection: FleetConnection;
@@ -42,8 +42,8 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const mesh = createMeshClient(connection);
     const result = await mesh[method](type, data, { ...options, idempotencyKey }).catch((error: unknown) => {
       // After Ctrl-C or a closed connection, the outcome is unknown. Null marks that case.
-      const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
-      if (isLost) return null;
+      const isOutcomeUnknown = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
+      if (isOutcomeUnknown) return null;
       if (error instanceof SkeinError && error.code === 'no-members') throw new ProblemError(noMember(error.message));
       throw error;
     });
@@ -85,7 +85,7 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const result = await running;
       const document = { schema: 'skein.mesh-gather.v1', fleet: connection.fleet.name, type, synthetic: false, ...result };
       emit(surface, json, document, (style) => gatherLines(result, style));
-      return result.reached ? 0 : result.failures.some(({ error }) => VETO.test(error)) ? 3 : 1;
+      return result.reached ? 0 : result.failures.some(({ error }) => MEMBER_VETO.test(error)) ? 3 : 1;
     } catch (error) {
       if (options.signal.aborted)
         return { kind: 'refused', what: 'interrupted: the open calls were aborted', details: [], next: '' };
@@ -139,7 +139,7 @@ function noMember(what: string): Problem {
 }
 
 function wasVetoed({ reason: why, members }: ActResult): boolean {
-  return REFUSAL.test(why) || members.some(({ reason = '' }) => VETO.test(reason));
+  return MESH_REFUSAL.test(why) || members.some(({ reason = '' }) => MEMBER_VETO.test(reason));
 }
 
 function cascadeLines({ phases, skipped, overBudget }: CascadeResult, style: Style): string[] {
@@ -167,15 +167,17 @@ function actLines({ decision, reason, at, windowMs, counts, members, unreachable
     ...(committed === 0 ? [] : [`${insideWindow} within ${windowMs} ms${uncertain === 0 ? '' : ` (${uncertain} unproven)`}`]),
     ...others.map((name) => `${counts[name]} ${name}`),
   ];
-  const notable = members.filter(({ outcome, lateMs = 0 }) => outcome !== 'committed' || Math.abs(lateMs) > windowMs);
+  const exceptions = members.filter(({ outcome, lateMs = 0 }) => outcome !== 'committed' || Math.abs(lateMs) > windowMs);
   // List aborted members last, because the member that caused the abort is more informative.
-  const shown = notable.toSorted((a, b) => Number(a.outcome === 'aborted') - Number(b.outcome === 'aborted')).slice(0, SHOWN_MAX);
+  const shown = exceptions
+    .toSorted((a, b) => Number(a.outcome === 'aborted') - Number(b.outcome === 'aborted'))
+    .slice(0, SHOWN_MAX);
   return [
     style.paint(decision === 'commit' ? 'strong' : 'alarm', `${head}: ${totals.join(', ')}`),
     ...shown.map(({ name, outcome, lateMs, reason: why }) =>
       clean(`  ${name} ${outcome}${lateMs === undefined ? '' : ` ${lateMs.toFixed(1)} ms after T`}${why ? `: ${why}` : ''}`),
     ),
-    ...(notable.length > shown.length ? [`  and ${notable.length - shown.length} more; --json lists all`] : []),
+    ...(exceptions.length > shown.length ? [`  and ${exceptions.length - shown.length} more; --json lists all`] : []),
     ...(unreachable.length === 0 ? [] : [style.paint('alarm', clean(`unreachable nodes: ${unreachable.join(', ')}`))]),
   ];
 }

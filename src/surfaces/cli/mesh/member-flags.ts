@@ -9,12 +9,15 @@ import type { CascadeOptions } from '../../../features/flow/mesh-types.ts';
 
 /** Returns a usage error for the first flag that does not apply to `skein mesh <action>`. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {
-  const own = MEMBER_COMMAND_FLAGS.get(action);
+  const memberFlags = MEMBER_COMMAND_FLAGS.get(action);
   // A subcommand for a fleet's members accepts only its own flags. A subcommand of a numbered mesh refuses the members' flags,
   // except for those in `allowed`. For compatibility, it accepts and ignores the flags of other numbered-mesh subcommands.
-  const others = own === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
-  const allowed = own ?? ['yes', ...(['status', 'freeze', 'thaw'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : [])];
-  const stray = others.find((name) => !allowed.includes(name) && isGiven(flags, name));
+  const flagsToCheck = memberFlags === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
+  const allowed = memberFlags ?? [
+    'yes',
+    ...(['status', 'freeze', 'thaw'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : []),
+  ];
+  const stray = flagsToCheck.find((name) => !allowed.includes(name) && isGiven(flags, name));
   return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');
 }
 

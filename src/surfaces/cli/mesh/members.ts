@@ -74,10 +74,10 @@ export function changeMembers(
     // The number of selected clusters whose circuit breaker is not closed.
     const tripped = new Set(selected.filter(({ breaker = 'closed' }) => breaker !== 'closed').map(({ cluster }) => cluster)).size;
     const healed = dryRun ? [...quarantined, ...absent] : await mesh.heal(name === undefined ? undefined : [name]);
-    const none = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;
-    const some = `${dryRun ? 'would end' : 'ended'} the quarantine of ${healed.join(', ')}`;
+    const nothingHealedText = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;
+    const healedText = `${dryRun ? 'would end' : 'ended'} the quarantine of ${healed.join(', ')}`;
     emit(surface, json, { schema: 'skein.mesh-healed.v1', fleet, dryRun, healed }, () => [
-      clean(healed.length === 0 ? none : some),
+      clean(healed.length === 0 ? nothingHealedText : healedText),
       ...(tripped === 0 ? [] : [`${dryRun ? 'would reset' : 'reset'} the breakers of ${plural(tripped, 'cluster')}`]),
     ]);
     return 0;

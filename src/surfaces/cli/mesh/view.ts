@@ -61,24 +61,22 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
       ),
     );
   }
-  const rows = inHand
-    .slice(0, ROWS_MAX)
-    .map(({ agent, text, waitingOn, sinceMs }): Cell[] => [
-      { text: symbol(style, 'working'), tone: 'dim' },
-      { text: `agent ${agent}` },
-      { text: clean(text), tone: 'dim' },
-      // The default descriptions start with "its". Show only a cause that the agent's own code named.
-      { text: waitingOn.startsWith('its ') ? '' : `waiting for ${clean(waitingOn)}` },
-      { text: formatDuration(sinceMs), tone: 'dim' },
-    ]);
+  const rows = inHand.slice(0, ROWS_MAX).map(({ agent, text, waitingOn, sinceMs }): Cell[] => [
+    { text: symbol(style, 'working'), tone: 'dim' },
+    { text: `agent ${agent}` },
+    { text: clean(text), tone: 'dim' },
+    // The default descriptions start with "its". Show only a cause that the agent's own code named.
+    { text: waitingOn.startsWith('its ') ? '' : `waiting for ${clean(waitingOn)}` },
+    { text: formatDuration(sinceMs), tone: 'dim' },
+  ]);
   lines.push(...table(style, rows, [2, 3]));
   if (last !== null && underWay.length === 0)
     lines.push(
       style.paint('dim', clip(style, `  last: ${formatLastOperation(last)}, ${formatDuration(now - last.at)} ago`, style.width)),
     );
   const { rootLagP99Ms, hosts, memoryBytes } = figures;
-  const late = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
-  const machine = `  ${plural(hosts.length, 'host')}, event loop lag ${formatDuration(late)} (p99), ${Math.round(memoryBytes / 1e6)} MB`;
+  const lagMs = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
+  const machine = `  ${plural(hosts.length, 'host')}, event loop lag ${formatDuration(lagMs)} (p99), ${Math.round(memoryBytes / 1e6)} MB`;
   lines.push(style.paint('dim', clip(style, machine, style.width)));
   return lines;
 }
@@ -117,13 +115,15 @@ function formatLastOperation({ verb, text, told, inWindow, windowMs, lateMs, tim
 
 /** Draws one cell per sector, or per group of sectors if there are too many, in rows of up to fifty. */
 function sectorMap(sectors: MeshTop['sectors'], style: Style): string[] {
-  const each = Math.ceil(sectors.length / CELLS_MAX);
-  const cells = Array.from({ length: Math.ceil(sectors.length / each) }, (_, i) => sectors.slice(i * each, (i + 1) * each));
+  const sectorsPerCell = Math.ceil(sectors.length / CELLS_MAX);
+  const cells = Array.from({ length: Math.ceil(sectors.length / sectorsPerCell) }, (_, i) =>
+    sectors.slice(i * sectorsPerCell, (i + 1) * sectorsPerCell),
+  );
   const perRow = Math.min(50, style.width - 13);
   const lines: string[] = [];
   for (let from = 0; from < cells.length; from += perRow) {
     // Adjacent cells of the same tone are painted together.
-    const runs: { readonly tone: Tone; text: string }[] = [];
+    const segments: { readonly tone: Tone; text: string }[] = [];
     for (const group of cells.slice(from, from + perRow)) {
       const lowestPermille = Math.min(...group.map(({ permille }) => permille));
       const appearance: readonly [Tone, Parameters<typeof symbol>[1]] = group.every(({ isFrozen }) => isFrozen)
@@ -132,10 +132,12 @@ function sectorMap(sectors: MeshTop['sectors'], style: Style): string[] {
           ? ['dim', 'waiting']
           : ['alarm', lowestPermille < DOWN_PERMILLE ? 'refused' : 'open'];
       const [tone, text] = [appearance[0], symbol(style, appearance[1])];
-      if (runs.at(-1)?.tone === tone) runs.at(-1)!.text += text;
-      else runs.push({ tone, text });
+      if (segments.at(-1)?.tone === tone) segments.at(-1)!.text += text;
+      else segments.push({ tone, text });
     }
-    lines.push(`  ${from === 0 ? 'sectors  ' : '         '}${runs.map(({ tone, text }) => style.paint(tone, text)).join('')}`);
+    lines.push(
+      `  ${from === 0 ? 'sectors  ' : '         '}${segments.map(({ tone, text }) => style.paint(tone, text)).join('')}`,
+    );
   }
   return lines;
 }

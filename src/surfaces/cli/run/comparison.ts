@@ -58,18 +58,18 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
 /** Compares the agents of one run by their own attempts. Each agent's totals cover only the tasks that it attempted. */
 export function compareAgents(run: RunSummary): Comparison {
   const attempts = run.tasks.flatMap((task) => task.attempts);
-  const landed = (name: string): number =>
+  const landedCount = (name: string): number =>
     attempts.filter((attempt) => attempt.agent === name && attempt.outcome === 'landed').length;
   const names = [...new Set(attempts.map((attempt) => attempt.agent))].toSorted(
-    (a, b) => landed(b) - landed(a) || (a < b ? -1 : 1),
+    (a, b) => landedCount(b) - landedCount(a) || (a < b ? -1 : 1),
   );
-  const tried = (task: Task, name: string): boolean => task.attempts.some((attempt) => attempt.agent === name);
+  const hasAttempted = (task: Task, name: string): boolean => task.attempts.some((attempt) => attempt.agent === name);
   const rows = run.tasks.map((task) => ({
     id: task.id,
     title: task.title,
-    sides: names.map((name) => (tried(task, name) ? computeFigures([task], (attempt) => attempt.agent === name) : null)),
+    sides: names.map((name) => (hasAttempted(task, name) ? computeFigures([task], (attempt) => attempt.agent === name) : null)),
   }));
-  const shared = run.tasks.filter((task) => names.every((name) => tried(task, name))).length;
+  const shared = run.tasks.filter((task) => names.every((name) => hasAttempted(task, name))).length;
   const differences =
     names.length > 1 && shared < run.tasks.length
       ? [
@@ -192,8 +192,8 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   });
   lines.push('', ...table(style, [head, ...rows], [0], 0));
   if (tasks.length === 0 || sides.length > SIDES_ACROSS) return lines;
-  const across = tasks.map(({ id, sides: each }): Cell[] => [{ text: clean(id) }, ...each.map(taskCell)]);
-  lines.push('', ...table(style, [[dim('task'), ...sides.map(({ label }) => dim(clean(label)))], ...across], [0, 1, 2], 0));
+  const taskRows = tasks.map(({ id, sides: each }): Cell[] => [{ text: clean(id) }, ...each.map(taskCell)]);
+  lines.push('', ...table(style, [[dim('task'), ...sides.map(({ label }) => dim(clean(label)))], ...taskRows], [0, 1, 2], 0));
   return lines;
 }
 

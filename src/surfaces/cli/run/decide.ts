@@ -27,28 +27,28 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
     const messages = await waitingMessages(deployment, flags.words, false);
     if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0))
       return decideMessages(decision, messages!, flags, surface);
-    const fleet = await deployment.runs();
-    const found = await heldTasks(fleet, flags.words);
+    const runs = await deployment.runs();
+    const held = await heldTasks(runs, flags.words);
     // Without arguments, the held changes of the newest run take precedence over waiting messages.
-    const hasChanges = found.ok ? found.value.tasks.length > 0 : (await fleet.list()).length > 0;
-    if (messages !== null && !hasChanges && (!found.ok || messages.flows.some(({ records }) => records.length > 0)))
+    const hasChanges = held.ok ? held.value.tasks.length > 0 : (await runs.list()).length > 0;
+    if (messages !== null && !hasChanges && (!held.ok || messages.flows.some(({ records }) => records.length > 0)))
       return decideMessages(decision, messages, flags, surface);
-    return decideChanges(decision, fleet, found, flags, surface);
+    return decideChanges(decision, runs, held, flags, surface);
   });
 }
 
 async function decideChanges(
   decision: ReviewDecision['decision'],
-  fleet: Fleet,
-  found: Awaited<ReturnType<typeof heldTasks>>,
+  runs: Fleet,
+  held: Awaited<ReturnType<typeof heldTasks>>,
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('key') !== null)
     throw failure('usage', '--key signs a decision about a message, not about a change', 'skein review');
-  if (!found.ok) throw new ProblemError(found.problem);
-  const { run, tasks, named } = found.value;
+  if (!held.ok) throw new ProblemError(held.problem);
+  const { run, tasks, named } = held.value;
   const ids = tasks.map(({ spec }) => spec.id);
   if (ids.length === 0) throw failure('refused', `run ${run} has no change that needs review`, `skein status ${run}`);
   if (ids.length > 1 && !named && !flags.on('all'))
@@ -59,13 +59,13 @@ async function decideChanges(
     );
   if (ids.length > 1 && flags.text('change') !== null)
     throw failure('usage', '--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`);
-  let { view } = found.value;
+  let { view } = held.value;
   // What the run added to the repository's memory while it carried out each decision.
-  const sessions: NonNullable<RunView['memory']>[] = [];
+  const memoryReports: NonNullable<RunView['memory']>[] = [];
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
-    const decided = await fleet.review(run, {
+    const decided = await runs.review(run, {
       task: spec.id,
       decision,
       comment: flags.text('message') ?? '',
@@ -77,14 +77,17 @@ async function decideChanges(
       throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
     }
     view = decided.value;
-    if (view.memory !== undefined) sessions.push(view.memory);
+    if (view.memory !== undefined) memoryReports.push(view.memory);
   }
-  const summary = await refreshSummary(fleet, view, surface);
+  const summary = await refreshSummary(runs, view, surface);
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextCommands(summary);
   const exit = decision === 'reject' || results.every(({ state }) => state === 'landed') ? 0 : 1;
-  const [remembered, notes] = [sessions.flatMap((one) => one.remembered), [...new Set(sessions.flatMap((one) => one.notes))]];
-  const memory = sessions.length === 0 ? {} : { remembered, notes };
+  const [remembered, notes] = [
+    memoryReports.flatMap((one) => one.remembered),
+    [...new Set(memoryReports.flatMap((one) => one.notes))],
+  ];
+  const memory = memoryReports.length === 0 ? {} : { remembered, notes };
   emit(surface, json, { schema: 'skein.review-decision.v1', run, decision, tasks: results, ...memory, next, exit }, (style) => [
     ...results.flatMap((task) => resultLines(decision, task, style)),
     ...rememberedPart({ remembered }, style),
@@ -96,7 +99,7 @@ async function decideChanges(
 }
 
 /** Summarizes the run. If it has ended, its HTML report is rewritten too. */
-async function refreshSummary(fleet: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
+async function refreshSummary(runs: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
   const context = {
     versions: surface.versions,
     now: surface.now(),
@@ -106,7 +109,7 @@ async function refreshSummary(fleet: Fleet, view: RunView, surface: Surface): Pr
     interrupted: false,
   };
   const summary = summarise(view, context);
-  if (summary.endedAt !== null) await keepReport(fleet, summary, view);
+  if (summary.endedAt !== null) await keepReport(runs, summary, view);
   return summary;
 }
 
@@ -115,13 +118,14 @@ async function refreshSummary(fleet: Fleet, view: RunView, surface: Surface): Pr
  * the state `open` was given up until the run is resumed.
  */
 function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
-  const has = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
+  const hasTaskIn = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
-  const review = [...replies, ...(has('held') ? [`skein review ${run}`] : [])];
+  const review = [...replies, ...(hasTaskIn('held') ? [`skein review ${run}`] : [])];
   if (endedAt === null) return [...review, `skein status ${run}`];
-  if (has('ready', 'queued') || (!has('held', 'needs-input') && has('waiting'))) return [...review, `skein resume ${run}`];
-  const retry = has('open') ? [`skein resume ${run}`] : [];
-  const land = has('held') || (has('open') && !has('landed')) ? [] : [`skein land ${run}`];
+  if (hasTaskIn('ready', 'queued') || (!hasTaskIn('held', 'needs-input') && hasTaskIn('waiting')))
+    return [...review, `skein resume ${run}`];
+  const retry = hasTaskIn('open') ? [`skein resume ${run}`] : [];
+  const land = hasTaskIn('held') || (hasTaskIn('open') && !hasTaskIn('landed')) ? [] : [`skein land ${run}`];
   return [...review, ...retry, ...land];
 }
 

@@ -17,8 +17,8 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   if (extra !== undefined) throw failure('usage', `--from cannot be combined with --${extra}`, `remove --${extra}`);
   if (flags.words.length > 0)
     throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
-  const fleet = unwrap(await surface.openFleet(surface.cwd));
-  const file = unwrap(await skeinFile(fleet.repository));
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const file = unwrap(await skeinFile(runs.repository));
   const settings = unwrap(resolveSettings(flags, surface.env, file));
   const request = unwrap(buildRunRequest(surface.cwd, flags, surface.env, file, settings));
   const { agents, agentsDefined } = request;
@@ -35,7 +35,7 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   };
   const options = { from: flags.text('from')!, out: flags.text('out') ?? 'tasks.md', force: flags.on('force') };
   const draft = unwrap(
-    await fleet.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => stopListening?.()),
+    await runs.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => stopListening?.()),
   );
   const exit = draft.problem === null ? 0 : EXIT[draft.problem.kind];
   const agent = flags.all('agent').map((name) => ` --agent ${shellWord(name)}`).join(''); // prettier-ignore

@@ -10,8 +10,8 @@ import type { RunEvent } from '../../shared/schema.ts';
 import { maxAttemptCount, findingDocument, iso, verdictDocument } from '../../shared/summary.ts';
 
 /** Removes the fields that `eventWriter` adds, separately from each member of a union. */
-type Distributed<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
-export type EventBody = Distributed<RunEvent>;
+type WithoutHeader<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
+export type EventBody = WithoutHeader<RunEvent>;
 
 /** Returns a function that writes events as JSON lines, numbered by `seq` without gaps within this process. */
 export function eventWriter(write: (line: string) => void, now: () => number): (run: string | null, body: EventBody) => void {
@@ -48,13 +48,13 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
  */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
   const attemptKey = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
-  const after = new Map(
+  const stepsAfterStart = new Map(
     events.flatMap((event) => (event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [])),
   );
-  const first: EventBody[] = [];
-  for (const step of steps) (after.get(attemptKey(step)) ?? first).push({ type: 'agent', ...step });
-  return first.concat(
-    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...after.get(attemptKey(event))!] : [event])),
+  const leadingSteps: EventBody[] = [];
+  for (const step of steps) (stepsAfterStart.get(attemptKey(step)) ?? leadingSteps).push({ type: 'agent', ...step });
+  return leadingSteps.concat(
+    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...stepsAfterStart.get(attemptKey(event))!] : [event])),
   );
 }
 
@@ -77,8 +77,8 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
   const pushPhaseEvent = (): void => {
     if (previous !== undefined && previous.phase === current.phase && previous.reason === current.reason) return;
     const { phase: name, reason, landed, spent, unknownCosts } = current;
-    const mark = estimateFlag(Object.values(current.used ?? {}));
-    events.push({ type: 'phase', phase: name, reason, landed, spent, ...mark, unknownAttempts: unknownCosts });
+    const estimateMark = estimateFlag(Object.values(current.used ?? {}));
+    events.push({ type: 'phase', phase: name, reason, landed, spent, ...estimateMark, unknownAttempts: unknownCosts });
   };
   if ((previous?.baseline ?? null) === null && current.baseline !== null)
     events.push({

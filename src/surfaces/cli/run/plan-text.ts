@@ -77,7 +77,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
         ...(prepared.costDayMax === undefined
           ? []
           : [limitRow('cost per 24 hours', `${money(prepared.costDayMax)} for all runs`, settings.costDayMax.from)]),
-        ...AMOUNTS.flatMap(([what, name, text]) => {
+        ...RESOURCE_LIMITS.flatMap(([what, name, text]) => {
           const [each, all] = [limits.each?.[what], limits.all?.[what]];
           const words = [each === undefined ? '' : `${text(each)} per attempt`, all === undefined ? '' : `${text(all)} per run`];
           const amounts = words.filter((word) => word !== '').join(', ');
@@ -154,7 +154,7 @@ export function preamble(prepared: Prepared, style: Style): string[] {
 }
 
 /** The resource limits to show, each as its field, its label and a formatter. */
-const AMOUNTS = [
+const RESOURCE_LIMITS = [
   ['tokens', 'tokens', (value: number) => `${Math.round(value / 1e5) / 10} M`],
   ['memory', 'memory', bytes],
   ['processes', 'processes', String],
@@ -166,7 +166,7 @@ function formatAgentLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowan
     atOnce === undefined ? '' : `${atOnce} concurrent`,
     wallTime === undefined ? '' : formatDuration(wallTime),
     cost === undefined ? '' : money(cost),
-    ...AMOUNTS.map(([what, name, text]) => (own[what] === undefined ? '' : `${text(own[what])} ${name}`)),
+    ...RESOURCE_LIMITS.map(([what, name, text]) => (own[what] === undefined ? '' : `${text(own[what])} ${name}`)),
   ]
     .filter((word) => word !== '')
     .join(', ');

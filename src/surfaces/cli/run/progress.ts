@@ -239,8 +239,8 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
 export class Painter {
   readonly #write: (text: string) => void;
   /** The number of lines in the block that is on screen, and (below) their text. */
-  #painted = 0;
-  #last = '';
+  #paintedLines = 0;
+  #paintedText = '';
 
   constructor(write: (text: string) => void) {
     this.#write = write;
@@ -249,20 +249,20 @@ export class Painter {
   /** Prints `news` permanently, and replaces the block with `lines`. */
   paint(news: readonly string[], lines: readonly string[]): void {
     const text = lines.join('\n');
-    if (news.length === 0 && text === this.#last) return;
+    if (news.length === 0 && text === this.#paintedText) return;
     this.#write(`${this.#erase()}${[...news, ...lines].map((line) => `${line}\n`).join('')}`);
-    this.#painted = lines.length;
-    this.#last = text;
+    this.#paintedLines = lines.length;
+    this.#paintedText = text;
   }
 
   clear(): void {
     this.#write(this.#erase());
-    this.#painted = 0;
-    this.#last = '';
+    this.#paintedLines = 0;
+    this.#paintedText = '';
   }
 
   /** The escape sequence that moves the cursor up to the start of the block and clears everything below. */
   #erase(): string {
-    return this.#painted === 0 ? '' : `\u001b[${this.#painted}A\u001b[0J`;
+    return this.#paintedLines === 0 ? '' : `\u001b[${this.#paintedLines}A\u001b[0J`;
   }
 }

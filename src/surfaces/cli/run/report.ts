@@ -54,8 +54,8 @@ export function runReportLines(summary: RunSummary, style: Style): string[] {
   const lines = [headline(summary, style)];
   if (tasks.length === 0) lines.push(...repositoryOverview(summary, style));
   else {
-    const tried = tasks.filter((task) => !isSuggestion(task));
-    if (tried.length > 0) lines.push(...landedPart(tried, style));
+    const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
+    if (nonSuggestions.length > 0) lines.push(...landedPart(nonSuggestions, style));
     lines.push(
       ...rejectedPart(tasks, style),
       ...inputPart(summary, style),
@@ -385,16 +385,16 @@ function repositoryOverview(summary: RunSummary, style: Style): string[] {
 function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   const lines: string[] = [];
   const findings = probes.flatMap((probe) => probe.findings);
-  const beyond = probes.reduce((sum, probe) => sum + probe.more, 0);
+  const unlistedCount = probes.reduce((sum, probe) => sum + probe.more, 0);
   if (findings.length > 0) {
-    lines.push('', sectionTitle(style, 'found', plural(findings.length + beyond, 'finding')));
+    lines.push('', sectionTitle(style, 'found', plural(findings.length + unlistedCount, 'finding')));
     for (const kind of new Set(findings.map((finding) => finding.kind))) {
-      const some = findings.filter((finding) => finding.kind === kind);
-      for (const finding of some.slice(0, FINDINGS_SHOWN)) {
+      const ofKind = findings.filter((finding) => finding.kind === kind);
+      for (const finding of ofKind.slice(0, FINDINGS_SHOWN)) {
         lines.push(...beside(style, `  ${clean(kind)}  `, 4 + kind.length, clean(finding.title), DETAIL_LINES));
         lines.push(style.paint('dim', `      ${clean(finding.show)}`)); // never truncated, so that it can be copied
       }
-      const more = some.length - FINDINGS_SHOWN;
+      const more = ofKind.length - FINDINGS_SHOWN;
       if (more > 0) lines.push(style.paint('dim', `  and ${more} more ${kind} findings: skein runs show ${run} --json`));
     }
   }
@@ -488,9 +488,9 @@ function footer(summary: RunSummary, style: Style): string[] {
 /** Lists a run's unfinished tasks with all their attempts, for a user who takes them over. */
 export function openTasks(summary: RunSummary, style: Style): string[] {
   const open = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
-  const page = summary.report === null ? [] : [`${style.paint('strong', 'report'.padEnd(8))}${clean(summary.report)}`];
-  if (open.length === 0) return [`run ${summary.run} has no open tasks`, ...page];
-  const lines: string[] = [...page, ...(page.length > 0 ? [''] : [])];
+  const reportLine = summary.report === null ? [] : [`${style.paint('strong', 'report'.padEnd(8))}${clean(summary.report)}`];
+  if (open.length === 0) return [`run ${summary.run} has no open tasks`, ...reportLine];
+  const lines: string[] = [...reportLine, ...(reportLine.length > 0 ? [''] : [])];
   for (const task of open) {
     lines.push(`${style.paint('alarm', symbol(style, 'open'))} ${style.paint('strong', clean(task.id))}  ${clean(task.title)}`);
     if (isUntried(task)) lines.push(...whyUntried(task, style));

@@ -19,10 +19,10 @@ export interface PreparedRun {
 }
 
 /**
- * Prepares the run. With `alone`, it ignores the requested agents, so that an estimate is possible even if they are not
+ * Prepares the run. With `withoutAgents`, it ignores the requested agents, so that an estimate is possible even if they are not
  * installed.
  */
-export async function prepareRunFromFlags(flags: Parsed, surface: Surface, alone = false): Promise<Outcome<PreparedRun>> {
+export async function prepareRunFromFlags(flags: Parsed, surface: Surface, withoutAgents = false): Promise<Outcome<PreparedRun>> {
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return opened;
   const fleet = opened.value;
@@ -39,7 +39,7 @@ export async function prepareRunFromFlags(flags: Parsed, surface: Surface, alone
   const configured = file.directory === undefined ? {} : { directory: resolve(fleet.repository, file.directory) };
   const request = await withGoalModules({ ...configured, ...given.value }, { cwd: surface.cwd, repository: fleet.repository });
   if (!request.ok) return request;
-  const prepared = await fleet.prepare(alone ? { ...request.value, agents: [] } : request.value);
+  const prepared = await fleet.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
   if (!prepared.ok) return prepared;
   const { agents, agentsDefined } = request.value;
   const limitCheck = checkLimitTargets(flags, [

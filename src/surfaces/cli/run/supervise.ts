@@ -72,15 +72,15 @@ function terminalDisplay(surface: Surface): RunDisplay {
       let before: RunView | null = null;
       const progress: ProbeProgress = new Map();
       // Read the terminal size each time, because it may have been resized.
-      const show = (view: RunView, said: readonly string[] = []): void => {
-        const now = streamStyle(surface, surface.stderr);
+      const show = (view: RunView, permanentLines: readonly string[] = []): void => {
+        const currentStyle = streamStyle(surface, surface.stderr);
         const linesMax = surface.stderr.rows - 4;
         const rows = Math.min(ROWS_MAX, linesMax);
         activity.poll(view);
         const details: Details = { of: (task) => activity.forTask(task), linesMax };
         // Below 40 columns every line would wrap, so only the permanent lines are printed.
-        const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), now, rows, progress, details);
-        painter.paint([...newsBetween(before, view, now), ...said], lines);
+        const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), currentStyle, rows, progress, details);
+        painter.paint([...newsBetween(before, view, currentStyle), ...permanentLines], lines);
         before = view;
       };
       const stop = surface.every(CLOCK_MS, () => show(live.view()));
@@ -153,7 +153,7 @@ async function followUntilEnd(
  */
 export async function superviseRun(
   live: LiveRun,
-  watch: RunDisplay,
+  display: RunDisplay,
   surface: Surface,
   options: { fleet: Fleet; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
 ): Promise<ExitCode> {
@@ -163,7 +163,7 @@ export async function superviseRun(
   if (notifier !== null) live.onChange((changed) => notifier.update(changed));
   let view: RunView;
   try {
-    view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
+    view = await display.follow(live, new ActivityWatch(options.fleet.repository, live.run));
   } catch (error) {
     const what = `run ${live.run} failed: ${(error as Error).message}`;
     const next = `landed changes are kept; continue with skein resume ${live.run}`;
@@ -184,8 +184,12 @@ export async function superviseRun(
   const swarm = await estimateSwarm(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });
-  const kept = await keepReport(options.fleet, ended, view);
-  const summary = { ...ended, report: kept.path, notes: [...ended.notes, ...(kept.note === null ? [] : [kept.note])] };
+  const savedReport = await keepReport(options.fleet, ended, view);
+  const summary = {
+    ...ended,
+    report: savedReport.path,
+    notes: [...ended.notes, ...(savedReport.note === null ? [] : [savedReport.note])],
+  };
   emit(surface, options.json, summary, (style) => runReportLines(summary, style));
   return summary.exit.code as ExitCode;
 }

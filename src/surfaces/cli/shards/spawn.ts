@@ -45,12 +45,15 @@ export async function spawnShards(home: string, flags: Parsed, surface: Surface,
     return error === null ? 0 : refuse([error]);
   }
   // Each background process runs this same command with `--foreground`, for one shard.
-  const passed = ['fleet', 'name'].flatMap((flag) => (flags.text(flag) === null ? [] : [`--${flag}=${flags.text(flag)}`]));
-  const command = ['shards', 'spawn', '--foreground', `--home=${home}`, ...passed, '--', path];
+  const forwardedFlags = ['fleet', 'name'].flatMap((flag) =>
+    flags.text(flag) === null ? [] : [`--${flag}=${flags.text(flag)}`],
+  );
+  const command = ['shards', 'spawn', '--foreground', `--home=${home}`, ...forwardedFlags, '--', path];
   const results: (Spawned | string)[] = [];
   // Start them one at a time, in the order of the file. Of the shards that share a role, the first becomes active and the others
   // are standbys.
-  for (const [defined, options] of loaded.value) results.push(await startInBackground([...command, defined], options, surface));
+  for (const [definedName, options] of loaded.value)
+    results.push(await startInBackground([...command, definedName], options, surface));
   if (results.some((result) => typeof result === 'string'))
     return refuse(results.map((result) => (typeof result === 'string' ? result : startedLine(result))));
   announce(results as Spawned[]);

@@ -87,7 +87,7 @@ function Passkeys(): View {
   const [code, setCode] = useState<string | null>(null);
   const list = useFetch<{ readonly items: readonly unknown[] }>('/auth/passkeys', registered);
   const { isPending, problem, start } = useAction();
-  const ask = (): unknown => start(() => post('/auth/passkeys/code').then(() => setCode('')));
+  const requestCode = (): unknown => start(() => post('/auth/passkeys/code').then(() => setCode('')));
   const register = (event: Event): void => {
     event.preventDefault();
     void start(async () => {
@@ -106,7 +106,7 @@ function Passkeys(): View {
       <p>Approving and resuming need a passkey. {list.data && `You have ${plural(list.data.items.length, 'passkey')}.`}</p>
       {code === null ? (
         <p>
-          <button type="button" class="button" aria-busy={isPending} onClick={ask}>
+          <button type="button" class="button" aria-busy={isPending} onClick={requestCode}>
             Register a passkey
           </button>
         </p>
@@ -134,9 +134,9 @@ function focus(input: HTMLElement | null): void {
 }
 
 /** Runs the browser's passkey prompt and returns the credential as JSON. Turns the browser's errors into readable messages. */
-async function fromAuthenticator(ask: () => Promise<Credential | null>): Promise<unknown> {
+async function fromAuthenticator(prompt: () => Promise<Credential | null>): Promise<unknown> {
   try {
-    return ((await ask()) as PublicKeyCredential).toJSON();
+    return ((await prompt()) as PublicKeyCredential).toJSON();
   } catch (cause) {
     const reasons: Readonly<Record<string, string>> = {
       NotAllowedError: 'The passkey prompt was cancelled or timed out. Nothing was changed.',

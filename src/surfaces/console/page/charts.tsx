@@ -21,12 +21,13 @@ export function DispatchChart({ last, boot }: { readonly last: Operation; readon
   const [left, right] = [76, 612];
   // Class 5 is people, who take no part in timed operations.
   const classes = last.classes.filter(({ agentClass, told }) => agentClass < 5 && told > 0);
-  const most = Math.max(50, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
+  const maxLeadMs = Math.max(50, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
   // Earlier is further left. The scale is logarithmic, so that it shows both milliseconds and seconds.
-  const x = (ms: number): number => right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + most / 10)) * (right - left);
+  const x = (ms: number): number =>
+    right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + maxLeadMs / 10)) * (right - left);
   const row = (i: number): number => 16 + (i * (HEIGHT - 50)) / Math.max(1, classes.length - 1);
   const middle = (HEIGHT - 34) / 2;
-  const ticks = [10, 100, 1_000, 10_000].filter((ms) => ms < most);
+  const ticks = [10, 100, 1_000, 10_000].filter((ms) => ms < maxLeadMs);
   return (
     <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label="Send and ready times by class">
       {ticks.map((ms) => (
@@ -36,10 +37,10 @@ export function DispatchChart({ last, boot }: { readonly last: Operation; readon
         </>
       ))}
       {classes.map(({ agentClass, dots, tookMs }, i) => {
-        const first = Math.max(0, ...dots.map(({ toldMs }) => toldMs));
+        const earliestMs = Math.max(0, ...dots.map(({ toldMs }) => toldMs));
         return (
           <>
-            <path class="way" d={`M${x(first)} ${row(i)}L${right} ${middle}`} />
+            <path class="way" d={`M${x(earliestMs)} ${row(i)}L${right} ${middle}`} />
             {dots.map(({ toldMs }, at) => (
               <circle class="told" cx={x(toldMs)} cy={row(i) + ((at * 7) % 9) - 4} r="1.5" />
             ))}
@@ -75,9 +76,9 @@ export function ArrivalChart({ last }: { readonly last: Operation }): View {
   const from = Math.min(-5, ...bins.map(({ at }) => at));
   const until = Math.max(windowMs + 2, ...bins.map(({ at }) => at + STEP_MS));
   const x = (ms: number): number => left + ((ms - from) / (until - from)) * (WIDTH - left - 8);
-  const top = Math.log10(Math.max(10, ...arrival)) * 1.08;
-  const y = (count: number): number => base - (Math.log10(Math.max(1, count)) / top) * (base - 8);
-  const lines = [10, 100, 1_000, 10_000].filter((count) => Math.log10(count) < top);
+  const maxLogCount = Math.log10(Math.max(10, ...arrival)) * 1.08;
+  const y = (count: number): number => base - (Math.log10(Math.max(1, count)) / maxLogCount) * (base - 8);
+  const gridCounts = [10, 100, 1_000, 10_000].filter((count) => Math.log10(count) < maxLogCount);
   const ticks = Array.from({ length: 13 }, (_, i) => i * (until > 30 ? 10 : 5)).filter((ms) => ms <= until);
   return (
     <svg
@@ -92,7 +93,7 @@ export function ArrivalChart({ last }: { readonly last: Operation }): View {
         y="4"
         height={base - 4}
       />
-      {lines.map((count) => (
+      {gridCounts.map((count) => (
         <>
           <line class="grid" x1={left} x2={WIDTH - 8} y1={y(count)} y2={y(count)} />
           <text x={left - 5} y={y(count) + 4} text-anchor="end">

@@ -43,13 +43,13 @@ export function availableSections(areas: readonly Area[]): readonly Section[] {
 /** `place` holds the current route, and `disconnectedAt` the time at which the connection to the server was lost, or null. */
 export function Frame({ areas }: Props): View {
   const { path } = useStore(place);
-  const lostAt = useStore(disconnectedAt);
+  const disconnectedSince = useStore(disconnectedAt);
   const main = useRef<HTMLElement>(null);
-  const shown = useRef(path);
+  const previousPath = useRef(path);
   const section = SECTIONS.find(({ id }) => id === path.split('/')[1]);
   useLayoutEffect(() => {
-    if (shown.current !== path) main.current!.focus({ preventScroll: true });
-    shown.current = path;
+    if (previousPath.current !== path) main.current!.focus({ preventScroll: true });
+    previousPath.current = path;
     scrollTo(0, 0);
   }, [path]);
   useShortcut('j', 'Next row', () => moveRow(1));
@@ -71,18 +71,18 @@ export function Frame({ areas }: Props): View {
       <a class="skip" href="#main" onClick={skip}>
         Skip to content
       </a>
-      <TopBar areas={areas} isLost={lostAt !== null} />
+      <TopBar areas={areas} isLost={disconnectedSince !== null} />
       <nav class="rail" aria-label="Sections">
         {availableSections(areas).map((one) => (
           <SectionLink areas={areas} section={one} isCurrent={one === section} />
         ))}
       </nav>
       <main id="main" ref={main} tabindex={-1}>
-        {lostAt !== null && (
+        {disconnectedSince !== null && (
           <div class="notice tone-busy row lost" role="alert">
             <span>
-              <b>Disconnected since {formatClockTime(lostAt)}.</b> The server has stopped or is unreachable, so this page may be
-              out of date. Reconnecting…
+              <b>Disconnected since {formatClockTime(disconnectedSince)}.</b> The server has stopped or is unreachable, so this
+              page may be out of date. Reconnecting…
             </span>
             <button type="button" class="button" onClick={reconnect}>
               Retry now
@@ -98,7 +98,7 @@ export function Frame({ areas }: Props): View {
             ),
         )}
         <h1 class="hidden untitled">{section?.title ?? 'Console'}</h1>
-        <div key={path} class={`view stack ${lostAt === null ? '' : 'stale'}`}>
+        <div key={path} class={`view stack ${disconnectedSince === null ? '' : 'stale'}`}>
           <ErrorBoundary>
             <CurrentView areas={areas} path={path} />
           </ErrorBoundary>
@@ -112,11 +112,11 @@ export function Frame({ areas }: Props): View {
 /** Renders the view whose pattern matches the path. If several match, the one with the most literal segments wins. */
 function CurrentView({ areas, path }: Props & { readonly path: string }): View {
   const { query } = useStore(place);
-  const fixedParts = (pattern: string): number => pattern.split(/\/(?!:)/).length;
+  const literalSegmentCount = (pattern: string): number => pattern.split(/\/(?!:)/).length;
   const [found] = areas
     .flatMap(({ views = {} }) => Object.entries(views))
     .filter(([pattern]) => match(pattern, path) !== null)
-    .toSorted(([a], [b]) => fixedParts(b) - fixedParts(a));
+    .toSorted(([a], [b]) => literalSegmentCount(b) - literalSegmentCount(a));
   if (found !== undefined) {
     const [pattern, Found] = found;
     return <Found params={match(pattern, path)!} query={query} />;
@@ -156,10 +156,10 @@ function SectionLink({ areas, section, isCurrent }: Props & { readonly section: 
 
 function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
   const { home, repository, cluster, version, person } = useSession();
-  const [dialog, open] = useState<'help' | 'account' | null>(null);
+  const [dialog, setDialog] = useState<'help' | 'account' | null>(null);
   const theme = `Use the ${useStore(isDark) ? 'light' : 'dark'} theme`;
-  useShortcut('?', 'Show the shortcuts', () => open('help'));
-  const close = (): void => open(null);
+  useShortcut('?', 'Show the shortcuts', () => setDialog('help'));
+  const close = (): void => setDialog(null);
   const closeButton = (
     <div class="row end">
       <button type="button" class="button" onClick={close}>
@@ -183,14 +183,14 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
         class="tool keys"
         aria-label="Keyboard shortcuts"
         title="Keyboard shortcuts"
-        onClick={() => open('help')}
+        onClick={() => setDialog('help')}
       >
         <Icon name="help" />
       </button>
       <button type="button" class="tool" aria-label={theme} title={theme} onClick={toggleTheme}>
         <Icon name="theme" />
       </button>
-      <button type="button" class="tool person" title={`Signed in as ${person.name}`} onClick={() => open('account')}>
+      <button type="button" class="tool person" title={`Signed in as ${person.name}`} onClick={() => setDialog('account')}>
         <Icon name="person" />
         <span>
           {person.name} <span class="dim">{person.roles.join(', ')}</span>

@@ -51,19 +51,19 @@ export function usePaged<T, P extends Page<T> = Page<T>>(
   const given = useQuery()[param] ?? '';
   const current = given.startsWith(prefix) ? given : '';
   // The API has only forward cursors, so remember for each visited page the page that led to it.
-  const before = useRef(new Map<string, string>()).current;
+  const previousPages = useRef(new Map<string, string>()).current;
   const resource = useData<P>(path === null ? null : withQuery(path, { cursor: current.slice(prefix.length), limit }), pace);
   const cursor = resource.data?.next ?? null;
   const next = (): void => {
-    before.set(prefix + cursor, current);
+    previousPages.set(prefix + cursor, current);
     navigate(linkHere({ [param]: prefix + cursor }));
   };
-  const previous = (): void => navigate(linkHere({ [param]: before.get(current) }));
+  const previous = (): void => navigate(linkHere({ [param]: previousPages.get(current) }));
   return {
     ...resource,
     next: cursor === null ? null : next,
     previous: current === '' ? null : previous,
-    knowsPrevious: current === '' || before.has(current),
+    knowsPrevious: current === '' || previousPages.has(current),
   };
 }
 

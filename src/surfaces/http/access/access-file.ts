@@ -9,7 +9,7 @@ import { type Role, ROLES } from '../person.ts';
 import { readSetting, secureUrl } from './transport.ts';
 
 const SESSION_HOURS_MAX = 8;
-const SECRET = 'SKEIN_OIDC_CLIENT_SECRET';
+const CLIENT_SECRET_VARIABLE = 'SKEIN_OIDC_CLIENT_SECRET';
 
 export interface OidcSettings {
   readonly issuer: URL;
@@ -70,8 +70,10 @@ function parseOidc(file: Fields, env: Env, readSecret: (file: unknown, at: strin
   const keys = ['issuer', 'client-id', 'client-secret-file', 'client-auth', 'scopes', 'groups-claim', 'session-hours'];
   const oidc = expectMapping(file['oidc'], 'oidc', keys);
   const secretFile = oidc['client-secret-file'];
-  const clientSecret = secretFile === undefined ? (env[SECRET] ?? '') : readSecret(secretFile, 'oidc.client-secret-file');
-  if (clientSecret === '') throw new Error(`oidc needs a client secret, in ${SECRET} or in the file of oidc.client-secret-file`);
+  const clientSecret =
+    secretFile === undefined ? (env[CLIENT_SECRET_VARIABLE] ?? '') : readSecret(secretFile, 'oidc.client-secret-file');
+  if (clientSecret === '')
+    throw new Error(`oidc needs a client secret, in ${CLIENT_SECRET_VARIABLE} or in the file of oidc.client-secret-file`);
   const hours = Number(expectText(oidc['session-hours'] ?? String(SESSION_HOURS_MAX), 'oidc.session-hours'));
   if (!(hours > 0 && hours <= SESSION_HOURS_MAX))
     throw new Error(`oidc.session-hours must be above 0 and at most ${SESSION_HOURS_MAX}`);

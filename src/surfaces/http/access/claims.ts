@@ -16,13 +16,13 @@ export function personFromClaims(
 ): Person {
   const email = sources.map(verifiedEmail).find((found) => found !== null);
   const groups = new Set(sources.flatMap((claims) => claimAt(claims, groupsClaim)));
-  const held = grants.filter(
+  const matchingGrants = grants.filter(
     (grant) =>
       grant.subjects.includes(subject) ||
       grant.emails.some((one) => one === email) ||
       grant.groups.some((group) => groups.has(group)),
   );
-  const roles = ROLES.filter((role) => held.some((grant) => grant.role === role));
+  const roles = ROLES.filter((role) => matchingGrants.some((grant) => grant.role === role));
   return { name: recordedName(email ?? `sub:${subject}`), roles, how: 'oidc' };
 }
 

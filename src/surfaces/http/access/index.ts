@@ -98,8 +98,8 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     async identify({ env: { incoming, outgoing } }) {
       // Add a GET response to its session's open responses, so that it is aborted when the session ends. Other requests are left
       // to finish, so that their callers learn the outcome.
-      const open = incoming.method === 'GET' && !outgoing.closed ? signIn?.findSession(incoming)?.responses : undefined;
-      if (open?.has(outgoing) === false) open.add(outgoing.once('close', () => open.delete(outgoing)));
+      const openResponses = incoming.method === 'GET' && !outgoing.closed ? signIn?.findSession(incoming)?.responses : undefined;
+      if (openResponses?.has(outgoing) === false) openResponses.add(outgoing.once('close', () => openResponses.delete(outgoing)));
       return authenticate(incoming);
     },
     async authorize(person, role, http) {

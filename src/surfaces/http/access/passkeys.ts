@@ -34,7 +34,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
   const codes = new Map<string, { readonly code: string; readonly until: number }>();
   const registeredPasskeys = ({ name }: Person): Passkey[] => readPasskeys(home, name, site);
   // What the library must verify in a browser's response. `purpose` ties a challenge to one registration or one request.
-  const expected = (person: Person, purpose: string, http: Http) => ({
+  const verificationOptions = (person: Person, purpose: string, http: Http) => ({
     expectedChallenge: (challenge: string) => challenges.redeem(person, purpose, challenge),
     expectedOrigin: publicUrl ?? `http://localhost${/:\d+$/.exec(http.req.header('host') ?? '')?.[0] ?? ''}`,
     expectedRPID: site,
@@ -79,7 +79,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       const response = (await readJson(http, Type.Object({}))) as RegistrationResponseJSON;
       const purpose = `${REGISTRATION} ${codes.get(person.name)?.code}`;
       const result = await webauthn
-        .verifyRegistrationResponse({ response, ...expected(person, purpose, http) })
+        .verifyRegistrationResponse({ response, ...verificationOptions(person, purpose, http) })
         .catch(() => null);
       if (result?.verified !== true || !codes.delete(person.name)) throw invalidPasskeyError();
       const { id, publicKey, counter } = result.registrationInfo.credential;
@@ -125,14 +125,19 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       const passkey = passkeys.find(({ id }) => id === response.id);
       if (passkey === undefined) return null;
       const credential = { ...passkey, publicKey: new Uint8Array(Buffer.from(passkey.publicKey, 'base64url')) };
-      const result = await webauthn.verifyAuthenticationResponse({ response, credential, ...expected(person, purpose, http) });
+      const result = await webauthn.verifyAuthenticationResponse({
+        response,
+        credential,
+        ...verificationOptions(person, purpose, http),
+      });
       return result.verified ? { ...passkey, counter: result.authenticationInfo.newCounter } : null;
     };
-    const used = await verify().catch(() => null);
+    const verifiedPasskey = await verify().catch(() => null);
     // Read the passkeys again, because this one may have been revoked during the verification. Saving its signature counter would
     // then recreate its file.
-    if (used === null || !registeredPasskeys(person).some(({ id }) => id === used.id)) throw invalidPasskeyError();
-    if (used.counter > 0) writePasskey(home, used);
+    if (verifiedPasskey === null || !registeredPasskeys(person).some(({ id }) => id === verifiedPasskey.id))
+      throw invalidPasskeyError();
+    if (verifiedPasskey.counter > 0) writePasskey(home, verifiedPasskey);
   }
 
   return { install, confirm };
@@ -150,8 +155,8 @@ class Challenges {
 
   issue({ name }: Person, purpose: string): Uint8Array<ArrayBuffer> {
     for (const [old, { until }] of this.#open) if (Date.now() >= until) this.#open.delete(old);
-    const own = [...this.#open].filter(([, entry]) => entry.name === name);
-    if (own.length >= CHALLENGES_PER_PERSON) this.#open.delete(own[0]![0]);
+    const personChallenges = [...this.#open].filter(([, entry]) => entry.name === name);
+    if (personChallenges.length >= CHALLENGES_PER_PERSON) this.#open.delete(personChallenges[0]![0]);
     const challenge = randomBytes(32);
     this.#open.set(challenge.toString('base64url'), { name, purpose, until: Date.now() + CHALLENGE_MS });
     return new Uint8Array(challenge);

@@ -12,9 +12,9 @@ import { type Session, Sessions } from './sessions.ts';
 
 export const CALLBACK = '/auth/callback';
 // With the `__Host-` prefix, no other host of the same domain can set these cookies.
-const SESSION = '__Host-skein-session';
+const SESSION_COOKIE = '__Host-skein-session';
 /** The cookie with the random value that identifies a sign-in in progress. */
-const ATTEMPT = '__Host-skein-sign-in';
+const ATTEMPT_COOKIE = '__Host-skein-sign-in';
 const ATTEMPT_MS = 600_000;
 
 export interface SignIn {
@@ -30,26 +30,26 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
   // session only if it comes from the console's origin.
   const sessionId = (request: IncomingMessage): string =>
     request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin
-      ? readCookie(request, SESSION)
+      ? readCookie(request, SESSION_COOKIE)
       : '';
 
   async function begin(http: Http): Promise<Response> {
     const attempt = newToken();
     const url = await provider.authorizationUrl(attempt);
-    setCookie(http, ATTEMPT, attempt, ATTEMPT_MS);
+    setCookie(http, ATTEMPT_COOKIE, attempt, ATTEMPT_MS);
     return http.redirect(url, 303);
   }
 
   async function finish(http: Http): Promise<Response> {
     const { incoming } = http.env;
-    const person = await provider.finish(readCookie(incoming, ATTEMPT), new URL(http.req.url).search);
-    setCookie(http, ATTEMPT, '', 0);
+    const person = await provider.finish(readCookie(incoming, ATTEMPT_COOKIE), new URL(http.req.url).search);
+    setCookie(http, ATTEMPT_COOKIE, '', 0);
     sessions.end(sessionId(incoming));
     if (person.roles.length === 0) {
       log(`${person.name} signed in, but has no role`);
       throw new ApiError(403, 'forbidden', `${person.name} has no role here. Ask the person who runs this server for one.`);
     }
-    setCookie(http, SESSION, sessions.begin(person, settings.sessionMs), settings.sessionMs);
+    setCookie(http, SESSION_COOKIE, sessions.begin(person, settings.sessionMs), settings.sessionMs);
     return http.redirect('/', 303);
   }
 
@@ -61,7 +61,7 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
       app.post('/auth/logout', (http) => {
         if (http.req.header('origin') !== origin) throw new ApiError(403, 'forbidden', `sign out from ${origin}`);
         sessions.end(sessionId(http.env.incoming));
-        setCookie(http, SESSION, '', 0);
+        setCookie(http, SESSION_COOKIE, '', 0);
         return http.json({});
       });
     },
@@ -73,7 +73,7 @@ function readCookie({ headers }: IncomingMessage, name: string): string {
 }
 
 function setCookie(http: Http, name: string, value: string, ms: number): void {
-  const sameSite = name === ATTEMPT ? 'Lax' : 'Strict'; // the return from the provider is a navigation from another site
+  const sameSite = name === ATTEMPT_COOKIE ? 'Lax' : 'Strict'; // the return from the provider is a navigation from another site
   const cookie = `${name}=${value}; Max-Age=${Math.ceil(ms / 1000)}; Path=/; HttpOnly; Secure; SameSite=${sameSite}`;
   http.header('Set-Cookie', cookie, { append: true });
 }

@@ -35,7 +35,7 @@ export type Approval = Static<typeof Approval>;
 /**
  * An undecided approval request (`record`), the flow that holds it, and all the requests of that flow's deployment (`stored`).
  */
-interface Waiting {
+interface PendingRequest {
   readonly flow: FlowApprovals;
   readonly record: FlowApprovals['records'][number];
   readonly stored: StoredApprovals;
@@ -115,11 +115,11 @@ export const APPROVAL_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Reads all undecided requests. In a cluster, the complete message data is loaded only for the request whose id is `shown`. */
-async function readWaiting(context: ApiContext, shown: string | null): Promise<ReadResult<Waiting>> {
-  const reading = new ReadResult<Waiting>();
+/** Reads all undecided requests. In a cluster, the complete message data is loaded only for the request whose id is `fullDataId`. */
+async function readWaiting(context: ApiContext, fullDataId: string | null): Promise<ReadResult<PendingRequest>> {
+  const reading = new ReadResult<PendingRequest>();
   await reading.addAll(context, async (deployment) => {
-    const stored = filterApprovals(await deployment.approvals((id) => id === shown), () => true);
+    const stored = filterApprovals(await deployment.approvals((id) => id === fullDataId), () => true);
     reading.unreadable.push(...stored.unreadable);
     return stored.flows.flatMap((flow) => flow.records.map((record) => ({ flow, record, stored })));
   });
@@ -127,7 +127,7 @@ async function readWaiting(context: ApiContext, shown: string | null): Promise<R
 }
 
 /** Finds an undecided request, or throws an error with the HTTP `status`. */
-async function findWaiting(context: ApiContext, idParam: string, status: 404 | 409): Promise<Waiting> {
+async function findWaiting(context: ApiContext, idParam: string, status: 404 | 409): Promise<PendingRequest> {
   const id = idParam.startsWith('approval/') ? idParam : `approval/${idParam}`;
   const reading = await readWaiting(context, id);
   const found = reading.items.find(({ record }) => record.id === id);
@@ -136,7 +136,7 @@ async function findWaiting(context: ApiContext, idParam: string, status: 404 | 4
 }
 
 /** Converts a request for the response. The data of a large message is stored as a blob, and is included only `withAllData`. */
-function toApproval({ flow, record }: Waiting, withAllData: boolean): Approval {
+function toApproval({ flow, record }: PendingRequest, withAllData: boolean): Approval {
   const stored = record.message.data;
   const { data, agents, requestedAt, ...request } = toApprovalRequest(
     flow.name,

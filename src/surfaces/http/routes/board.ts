@@ -28,7 +28,7 @@ const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
  * The ticket states that only copy an earlier result of the ticket's task. If a ticket is in one of them, the board shows the
  * task's own state, which is more recent.
  */
-const FROM_VERDICT: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
+const STATES_COPIED_FROM_TASK: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
 
 const Card = Type.Object(
   {
@@ -145,10 +145,10 @@ function runEntries({ row, tasks }: RunDigest): Entry[] {
  */
 function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
   const card = ticket?.card;
-  const isNewer =
+  const isTaskStateNewer =
     work !== null &&
-    (card === undefined || FROM_VERDICT.has(card.state) || (card.state === 'in-review' && work.state !== 'landed'));
-  const [state, detail] = isNewer ? [work.state, work.message] : [card!.state, card!.summary];
+    (card === undefined || STATES_COPIED_FROM_TASK.has(card.state) || (card.state === 'in-review' && work.state !== 'landed'));
+  const [state, detail] = isTaskStateNewer ? [work.state, work.message] : [card!.state, card!.summary];
   return {
     column: columnForState(state),
     state,

@@ -53,12 +53,14 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
     const run = localRuns.get(work?.runId ?? '');
     return run === undefined || work!.version === null || work!.version === storeVersion(reader!.places.store(run));
   });
-  const covered = new Set(ofFleets.map(({ work }) => work?.runId ?? ''));
-  const broken = runs.flatMap(({ row }) => (row.phase === 'unreadable' ? `run ${row.run} could not be read: ${row.reason}` : []));
+  const replacedRunIds = new Set(ofFleets.map(({ work }) => work?.runId ?? ''));
+  const unreadableRuns = runs.flatMap(({ row }) =>
+    row.phase === 'unreadable' ? `run ${row.run} could not be read: ${row.reason}` : [],
+  );
   return {
-    runs: runs.filter(({ runId }) => runId === undefined || !covered.has(runId)),
+    runs: runs.filter(({ runId }) => runId === undefined || !replacedRunIds.has(runId)),
     ofFleets,
-    unreadable: [...unreadable, ...broken],
+    unreadable: [...unreadable, ...unreadableRuns],
   };
 }
 

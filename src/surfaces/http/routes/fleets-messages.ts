@@ -30,25 +30,25 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     response: MessageTimeline,
     async handle({ context, params, query }) {
       const deployment = await context.deployments.forFleet(params.fleet);
-      const { history: whole, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
-      const { events, open: _, ...history } = whole;
+      const { history: fullHistory, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
+      const { events, open: _, ...history } = fullHistory;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
       // Prepares an event for the response, with previews of its values. A model call gets the model's name in place of its
       // input.
-      const shown = ({ value, input, model, ...event }: (typeof events)[number]) => ({
+      const toResponseEvent = ({ value, input, model, ...event }: (typeof events)[number]) => ({
         ...event,
         ...(model === undefined ? input && { input: previewValue(input, encrypted) } : { model: model.name }),
         value: value && previewValue(value, encrypted),
       });
       const deadLetters = history.deadLetters.map((letter) => {
         const event = events.find(({ id }) => id === letter.event);
-        return { ...letter, event: event === undefined ? null : shown(event) };
+        return { ...letter, event: event === undefined ? null : toResponseEvent(event) };
       });
       return {
         ...history,
         deadLetters,
         waits,
-        items: items.map((index) => shown(events[index]!)),
+        items: items.map((index) => toResponseEvent(events[index]!)),
         next,
         notes: [...history.notes, ...notes],
       };

@@ -25,14 +25,14 @@ export const FLEET_ROUTES: readonly Route[] = [
       const { hosts, unreadable } = listHosts(context.home);
       const notes = [...unreadable];
       // A fleet that cannot be read becomes a note, so that it does not hide the others.
-      const note = (error: unknown): never[] => {
+      const recordAsNote = (error: unknown): never[] => {
         if (!(error instanceof SkeinError)) throw error;
         notes.push(hideLogins(errorMessage(error)));
         return [];
       };
       const embedded = hosts.flatMap(({ realm, label }) => (realm === 'flow' ? [label.slice('host/flow/'.length)] : []));
       const { items, next } = paginate(
-        [...new Set([...embedded, ...(await context.deployments.clusterFleets().catch(note))])],
+        [...new Set([...embedded, ...(await context.deployments.clusterFleets().catch(recordAsNote))])],
         query,
         (name) => [name],
       );
@@ -47,13 +47,13 @@ export const FLEET_ROUTES: readonly Route[] = [
           inputs: _i,
           outputs: _o,
           readAt: _r,
-          notes: own,
+          notes: fleetNotes,
           ...row
         } = await describeFleet(found);
-        notes.push(...own);
+        notes.push(...fleetNotes);
         return [row];
       };
-      return { items: (await Promise.all(items.map((name) => readRows(name).catch(note)))).flat(), next, notes };
+      return { items: (await Promise.all(items.map((name) => readRows(name).catch(recordAsNote)))).flat(), next, notes };
     },
   }),
   route({

@@ -111,15 +111,15 @@ export const CONFLICT_ROUTES: readonly Route[] = [
  */
 async function readConflicts(context: ApiContext, stored: StoredMemory): Promise<readonly Conflict[]> {
   const { records } = readStore(stored.store, [[memory.MEMORY_ROOM, 'conflict']]);
-  const known = await context.shared(`conflicts ${stored.ledger}`, () => ({ version: '', conflicts: [] as Conflict[] }));
+  const cache = await context.shared(`conflicts ${stored.ledger}`, () => ({ version: '', conflicts: [] as Conflict[] }));
   const version = records.map(({ value }) => value).join();
-  if (version === known.version) return known.conflicts;
+  if (version === cache.version) return cache.conflicts;
   const open = records.length === 0 ? [] : await withStoredMemory(context, stored, (opened) => opened.conflicts());
   const conflicts = open.map(({ id, scope, kind, about, question, sides }) => {
     const shown = sides.map((side) => ({ ...side, at: iso(side.at) }));
     return { memory: stored.ledger, id, scope, kind, about, question: question?.text ?? null, sides: shown };
   });
-  return Object.assign(known, { version, conflicts }).conflicts;
+  return Object.assign(cache, { version, conflicts }).conflicts;
 }
 
 /** Runs `use` with access to the memory, which is opened if necessary. */

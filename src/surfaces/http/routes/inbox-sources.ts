@@ -63,7 +63,7 @@ export class ReadResult<T> {
 }
 
 /** A read in progress. `reading` collects its items as they arrive. */
-interface Attempt<T> {
+interface PendingRead<T> {
   readonly reading: ReadResult<T>;
   readonly startedAt: number;
   readonly ended: Promise<void>;
@@ -74,7 +74,7 @@ interface Cache<T> {
   last: ReadResult<T> | null;
   /** When that result must be refreshed, on the clock of `performance.now()`. */
   dueAt: number;
-  attempt: Attempt<T> | null;
+  attempt: PendingRead<T> | null;
 }
 
 /** A list that is cached per server. `fill` reads it, at most once every `everyMs`, and `name` describes it in errors. */
@@ -97,8 +97,8 @@ export class CachedSource<T> {
     this.#caches.set(context, cache);
     if (cache.last !== null && performance.now() < cache.dueAt) return cache.last;
     const attempt = (cache.attempt ??= this.#start(context, cache));
-    const leftMs = attempt.startedAt + (cache.last === null ? DEADLINE_MS : WAIT_MS) - performance.now();
-    if (leftMs > 0) await Promise.race([attempt.ended, sleep(leftMs, null, { ref: false })]);
+    const remainingMs = attempt.startedAt + (cache.last === null ? DEADLINE_MS : WAIT_MS) - performance.now();
+    if (remainingMs > 0) await Promise.race([attempt.ended, sleep(remainingMs, null, { ref: false })]);
     const isLate = cache.attempt === attempt && performance.now() - attempt.startedAt >= DEADLINE_MS;
     if (cache.last !== null && !isLate) return cache.last;
     const { items, unreadable } = cache.last ?? attempt.reading;
@@ -110,7 +110,7 @@ export class CachedSource<T> {
     return action().finally(() => this.#caches.delete(context));
   }
 
-  #start(context: ApiContext, cache: Cache<T>): Attempt<T> {
+  #start(context: ApiContext, cache: Cache<T>): PendingRead<T> {
     const [reading, startedAt] = [new ReadResult<T>(), performance.now()];
     const fill = (): Promise<T[]> => this.#fill(context, reading).then(() => []);
     const ended = reading.add(this.#name, fill).then(() => {

@@ -114,15 +114,15 @@ async function follow(
 ): Promise<AsyncIterable<ServerEvent<StreamEvent>>> {
   const shared = readers.get(fleet) ?? remoteAccess((request) => fleet.request(request));
   readers.set(fleet, shared);
-  const checked = Promise.withResolvers<void>();
+  const validated = Promise.withResolvers<void>();
   // `openStream` calls `read` only after its validation, so the first call signals that the request is valid.
   const read: MessageAccess['read'] = (cursor, stop) => {
-    checked.resolve();
+    validated.resolve();
     return shared.read(cursor, stop);
   };
   const events = openStream({ ...accessTo(fleet, signal), read }, id, { ...options, signal })[Symbol.asyncIterator]();
   const first = events.next();
-  await Promise.race([checked.promise, first]);
+  await Promise.race([validated.promise, first]);
   return (async function* () {
     // oxlint-disable-next-line no-await-in-loop -- only as fast as the client reads
     for (let next = await first; next.done !== true; next = await events.next()) {

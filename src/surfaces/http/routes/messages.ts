@@ -25,7 +25,7 @@ import { type ApiRequest, type Route, route } from '../route.ts';
 
 const id = Type.String({ description: "The message's own id after a send, and otherwise the id in the path" });
 /** The request body for sending a message. */
-const Sending = Type.Object(
+const SendBody = Type.Object(
   {
     contract: ContractName,
     data: Type.Unknown(),
@@ -59,7 +59,7 @@ const Result = Type.Object({
   error: Type.Optional(Type.Object({ message: Type.String(), reason: Type.Union([Type.String(), Type.Null()]) })),
 });
 /** The error codes that are a message's own result, and are returned with status 200. Any other error fails the request. */
-const FAILURES = ['message-failed', 'deadlock', 'cancelled'];
+const MESSAGE_FAILURE_CODES = ['message-failed', 'deadlock', 'cancelled'];
 
 export const MESSAGE_ROUTES: readonly Route[] = [
   route({
@@ -95,7 +95,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     params: FleetParams,
     query: Wait,
     headers: Type.Object({ ...IDEMPOTENCY, ...TRACE }),
-    body: Sending,
+    body: SendBody,
     bodyBytesMax: PAYLOAD_BYTES_MAX,
     statuses: [202, 200],
     response: Result,
@@ -198,7 +198,7 @@ async function awaitResult(
 ): Promise<Static<typeof Result>> {
   const outcome = await resultWaiters(fleet).outcome(message, seconds * 1000, signal);
   if (outcome === null) return { id: message, state: 'pending' };
-  if ('error' in outcome && !FAILURES.includes(outcome.error.code)) throw decodeError(outcome.error);
+  if ('error' in outcome && !MESSAGE_FAILURE_CODES.includes(outcome.error.code)) throw decodeError(outcome.error);
   http.status(200);
   if ('value' in outcome) return { id: message, state: 'completed', result: outcome.value };
   const { code, reason = null } = outcome.error;

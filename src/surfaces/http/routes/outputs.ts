@@ -43,13 +43,14 @@ export const OUTPUT_ROUTES: readonly Route[] = [
       const types = await Promise.all(
         (query.contract ?? []).map((typeOrName) => resolveContractType(fleet, 'outputs', typeOrName)),
       );
-      const resumed = headers['last-event-id'];
-      const stored = async (): Promise<FlowStatus['outputs']> =>
+      const lastEventId = headers['last-event-id'];
+      const storedRange = async (): Promise<FlowStatus['outputs']> =>
         (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
       // Start after `Last-Event-ID`, or else after `after`, where 0 means before the oldest stored output. Default: after the
       // newest.
       let cursor =
-        resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
+        lastEventId ??
+        (query.after === 0 ? Math.max(0, (await storedRange()).first - 1) : (query.after ?? (await storedRange()).last));
       let page = refuseGap(await askFleet<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
       return (async function* () {
         // An event with only an id advances the client's cursor. One is sent first, and one after a page whose last output is

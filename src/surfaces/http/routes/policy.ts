@@ -21,7 +21,7 @@ interface StoredSet {
 }
 
 /** A decision in the policy gate's own log. `policies` has the ids of the rules that matched. */
-interface Recorded {
+interface LoggedDecision {
   readonly action: { readonly kind: string; readonly id: string };
   readonly reason: string;
   readonly policies?: readonly string[];
@@ -96,9 +96,11 @@ export const POLICY_ROUTES: readonly Route[] = [
         if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) return null;
         const { id, rules, ...rest } = decision;
         // Look up the rules behind the decision. The reason `own-work` means that no rule matched, so there are none to find.
-        const isRuled = id !== null && rest.reason !== 'own-work';
-        const known = isRuled ? (recorded ??= recordedRules(context.home)).get(`${id.split('@')[0]} ${rest.reason}`) : undefined;
-        return { ledger: entry.ledger, index: entry.index, at: entry.at, ...rest, rules: known ?? rules };
+        const mayHaveRules = id !== null && rest.reason !== 'own-work';
+        const loggedRules = mayHaveRules
+          ? (recorded ??= recordedRules(context.home)).get(`${id.split('@')[0]} ${rest.reason}`)
+          : undefined;
+        return { ledger: entry.ledger, index: entry.index, at: entry.at, ...rest, rules: loggedRules ?? rules };
       });
     },
   }),
@@ -109,6 +111,6 @@ export const POLICY_ROUTES: readonly Route[] = [
  * the policy gate also keeps a log of its own, which has its recent decisions in full.
  */
 function recordedRules(home: string): ReadonlyMap<string, readonly string[]> {
-  const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly Recorded[];
+  const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly LoggedDecision[];
   return new Map(recorded.map(({ action, reason, policies = [] }) => [`${action.kind}/${action.id} ${reason}`, policies]));
 }

@@ -56,8 +56,8 @@ export function pageOfFiles(
   query: Static<typeof FilesQuery>,
 ) {
   const all = files.map(({ path, from, status, modes, binary, added, removed }) => {
-    const own = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
-    return { path, from, status, modes, binary, added, removed, heldFor: [...new Set(own.map(({ kind }) => kind))] };
+    const fileReasons = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
+    return { path, from, status, modes, binary, added, removed, heldFor: [...new Set(fileReasons.map(({ kind }) => kind))] };
   });
   const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
     // A negative sort key moves a file to the front, and keeps the order among those files.

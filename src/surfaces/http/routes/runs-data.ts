@@ -85,8 +85,8 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
 /** Summarizes a run. A run that could not be read gets an empty summary with the phase `unreadable`. */
 function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
-    const nothing = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
-    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [], questions: [], tasks: [] };
+    const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
+    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow }, held: [], questions: [], tasks: [] };
   }
   const { run: record, tasks } = found.value.view;
   const held = tasks
@@ -120,10 +120,10 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
-    const why = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
+    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
     // The detail is the reasons for review, the agent's question, the dependencies that it waits for, or else the task's own
     // detail.
-    const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : why;
+    const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;
     return { id: spec.id, title: spec.title, state: displayedTaskState(task), detail, agent, follows, at: endedAt ?? startedAt };
   });
   return { row, held, questions, tasks: rows, runId: found.value.runId };

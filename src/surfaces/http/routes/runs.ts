@@ -187,16 +187,16 @@ export const RUN_ROUTES: readonly Route[] = [
             // For a held or landed attempt, the check results are stored with the task. `said` is the agent's last message, and
             // `fence` is the attempt's number.
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
-            const judged = {
+            const checkResults = {
               violations,
               failure,
               verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument),
             };
-            const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
+            const displayedOutcome = outcome === 'running' && !live ? 'interrupted' : outcome;
             return {
               attempt: fence,
               agent,
-              outcome: ending,
+              outcome: displayedOutcome,
               startedAt,
               durationMs,
               cost,
@@ -204,7 +204,7 @@ export const RUN_ROUTES: readonly Route[] = [
               change,
               filesTotal,
               said,
-              ...judged,
+              ...checkResults,
             };
           },
         ),
@@ -221,10 +221,10 @@ function filterTasks(
   tasks: readonly work.TaskRecord[],
   { state, search = '', around }: Partial<Record<keyof typeof FILTER, string>>,
 ): work.TaskRecord[] {
-  const near = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
+  const neighbours = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
   return tasks
     .filter((task) => state === undefined || displayedTaskState(task) === state)
-    .filter(({ spec }) => around === undefined || near.has(spec.id) || spec.needs.includes(around))
+    .filter(({ spec }) => around === undefined || neighbours.has(spec.id) || spec.needs.includes(around))
     .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
 }
 

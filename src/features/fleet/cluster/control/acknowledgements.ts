@@ -39,21 +39,21 @@ export function createHaltAcknowledger(
   fleet: string,
   node: string,
 ): () => Promise<void> {
-  const halted = haltAnswers(register);
-  const done = new Set<number>();
+  const haltResultOf = haltAnswers(register);
+  const acknowledgedEpochs = new Set<number>();
   return async () => {
     const log = register.read();
     for (const { order } of log.followed!.inForce(null)) {
       const localEpoch = log.hereOf(order.epoch)!;
-      const ended = done.has(localEpoch) ? null : halted(localEpoch);
-      if (ended === null) continue;
+      const result = acknowledgedEpochs.has(localEpoch) ? null : haltResultOf(localEpoch);
+      if (result === null) continue;
       const answer: Acknowledgement = {
-        ...ended,
-        unknown: ended.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope),
+        ...result,
+        unknown: result.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope),
       };
       const values = [order.epoch, fleet, node, JSON.stringify(answer)];
       await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
-      done.add(localEpoch);
+      acknowledgedEpochs.add(localEpoch);
     }
   };
 }

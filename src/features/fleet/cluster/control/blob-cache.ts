@@ -39,9 +39,9 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
     cached.set(ref.sha256, entry);
     return entry.copied;
   };
-  let waiting = 0;
+  let pendingCallbacks = 0;
   const sweep = setInterval(() => {
-    const unused = waiting > 0 ? [] : [...cached].filter(([, { usedAt }]) => performance.now() - usedAt > UNUSED_MS);
+    const unused = pendingCallbacks > 0 ? [] : [...cached].filter(([, { usedAt }]) => performance.now() - usedAt > UNUSED_MS);
     for (const [sha256] of unused) cached.delete(sha256);
     sweeping = Promise.allSettled(unused.map(([sha256]) => rm(blobPath(directory, sha256))));
   }, UNUSED_MS / 4).unref();
@@ -50,10 +50,10 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   /** `whenCached` calls `done` once the blobs are cached. `queue` keeps these callbacks in order. */
   let queue: Promise<unknown> = Promise.resolve();
   const whenCached = (refs: readonly BlobRef[], done: () => void): void => {
-    if (refs.length === 0 && waiting === 0) return done();
-    waiting += 1;
+    if (refs.length === 0 && pendingCallbacks === 0) return done();
+    pendingCallbacks += 1;
     queue = Promise.all([queue, ...refs.map((ref) => cacheBlob(ref))]).then(() => {
-      waiting -= 1;
+      pendingCallbacks -= 1;
       done();
     });
   };

@@ -27,16 +27,16 @@ export async function policyRevision(database: Queryable): Promise<string> {
 export async function pullPolicy(database: Queryable, files: PolicyFiles): Promise<ReadonlyMap<string, string>> {
   // Read the activations before the files. Files are stored no later than the activation that refers to them, so in this order no
   // file can be missing.
-  const theirs = await readActivations(database);
+  const clusterActivations = await readActivations(database);
   const rows = await database.query<{ name: string; content: string }>('SELECT name, content FROM skein.control_policy_file');
-  const ours = activationsIn(files);
-  if (differ(ours, theirs)) throw divergedError(files);
+  const localActivations = activationsIn(files);
+  if (haveDiverged(localActivations, clusterActivations)) throw divergedError(files);
   const localFiles = files.shared();
   for (const { name, content } of rows) if (localFiles.get(name) !== content) files.putShared(name, content);
-  for (const [at, record] of theirs.entries())
-    if (at >= ours.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, at)))
+  for (const [index, record] of clusterActivations.entries())
+    if (index >= localActivations.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, index)))
       return pullPolicy(database, files);
-  if (theirs.length > ours.length) activationsIn(files);
+  if (clusterActivations.length > localActivations.length) activationsIn(files);
   return new Map(rows.map(({ name, content }) => [name, content]));
 }
 
@@ -45,21 +45,22 @@ export async function pullPolicy(database: Queryable, files: PolicyFiles): Promi
  * `pullPolicy`. Returns false if another node has stored a conflicting activation since then.
  */
 export async function pushPolicy(database: Database, files: PolicyFiles, pulled: ReadonlyMap<string, string>): Promise<boolean> {
-  const ours = activationsIn(files);
+  const localActivations = activationsIn(files);
   const changed = [...files.shared()].filter(([name, content]) => pulled.get(name) !== content);
-  if (ours.length + changed.length === 0) return true;
+  if (localActivations.length + changed.length === 0) return true;
   return database.transaction(async (transaction) => {
     await transaction.query('LOCK TABLE skein.control_policy IN SHARE ROW EXCLUSIVE MODE');
-    const theirs = await readActivations(transaction);
-    if (differ(ours, theirs)) return false;
+    const clusterActivations = await readActivations(transaction);
+    if (haveDiverged(localActivations, clusterActivations)) return false;
     for (const file of changed)
       await transaction.query(
         `INSERT INTO skein.control_policy_file AS f VALUES ($1, $2)
           ON CONFLICT (name) DO UPDATE SET content = excluded.content, revision = f.revision + 1`,
         file,
       );
-    for (const [at, record] of ours.entries())
-      if (at >= theirs.length) await transaction.query('INSERT INTO skein.control_policy VALUES ($1, $2)', [at, record]);
+    for (const [index, record] of localActivations.entries())
+      if (index >= clusterActivations.length)
+        await transaction.query('INSERT INTO skein.control_policy VALUES ($1, $2)', [index, record]);
     return true;
   });
 }
@@ -88,8 +89,8 @@ function activationsIn(files: PolicyFiles): string[] {
 }
 
 /** Whether the two histories disagree at a position that both have. */
-function differ(ours: readonly string[], theirs: readonly string[]): boolean {
-  return ours.some((record, at) => (theirs[at] ?? record) !== record);
+function haveDiverged(localActivations: readonly string[], clusterActivations: readonly string[]): boolean {
+  return localActivations.some((record, index) => (clusterActivations[index] ?? record) !== record);
 }
 
 function divergedError({ home }: PolicyFiles): SkeinError {

@@ -26,19 +26,19 @@ export type Accounts = ReadonlyMap<string, ReadonlyMap<string, Account>>;
 
 export class NodeBudgets {
   /** The accounts of the partitions open on this node, by partition and then by budget. They may be ahead of the database. */
-  readonly #live = new Map<string, Map<string, Account>>();
-  #read: Accounts = new Map();
+  readonly #localAccounts = new Map<string, Map<string, Account>>();
+  #lastReading: Accounts = new Map();
   #readAt = -Infinity;
-  #nodes = 1;
-  readonly #readers = new Set<() => void>();
+  #nodeCount = 1;
+  readonly #readingListeners = new Set<() => void>();
 
   /**
    * Records a reading of the database. `readAt` is the `performance.now()` at which it began, and `nodes` is the number of live
    * nodes.
    */
   recordReading(accounts: Accounts, readAt: number, nodes: number): void {
-    [this.#read, this.#readAt, this.#nodes] = [accounts, readAt, Math.max(1, nodes)];
-    for (const reader of this.#readers) reader();
+    [this.#lastReading, this.#readAt, this.#nodeCount] = [accounts, readAt, Math.max(1, nodes)];
+    for (const reader of this.#readingListeners) reader();
   }
 
   /**
@@ -50,16 +50,16 @@ export class NodeBudgets {
     const since = performance.now();
     return new Promise((resolve) => {
       const end = (fits: boolean): void => {
-        this.#readers.delete(reader);
+        this.#readingListeners.delete(reader);
         clearTimeout(timeout);
         resolve(fits);
       };
       const reader = (): void => {
         if (this.#readAt >= since)
-          end(coversReservations(totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, Date.now())));
+          end(coversReservations(totalBudget(this.#lastReading.get(budgetName)?.values() ?? [], limit, Date.now())));
       };
       const timeout = setTimeout(end, CONFIRM_MS_MAX, false);
-      this.#readers.add(reader);
+      this.#readingListeners.add(reader);
     });
   }
 
@@ -69,10 +69,14 @@ export class NodeBudgets {
    */
   of(partition: string, closed: AbortSignal): SharedBudgets {
     const own = new Map<string, Account>();
-    if (!closed.aborted) this.#live.set(partition, own);
-    closed.addEventListener('abort', () => void (this.#live.get(partition) === own && this.#live.delete(partition)), {
-      once: true,
-    });
+    if (!closed.aborted) this.#localAccounts.set(partition, own);
+    closed.addEventListener(
+      'abort',
+      () => void (this.#localAccounts.get(partition) === own && this.#localAccounts.delete(partition)),
+      {
+        once: true,
+      },
+    );
     return {
       update: (budgetName, account) => void own.set(budgetName, account),
       pausedUntil: (budgetName, limit, now, wanted) => this.#pausedUntil(budgetName, limit, now, wanted),
@@ -82,8 +86,8 @@ export class NodeBudgets {
 
   /** Totals a budget from the last reading, using the newer in-memory accounts for this node's own partitions. */
   #total(budgetName: string, limit: Budget, now: Millis): BudgetStatus {
-    const accounts = new Map(this.#read.get(budgetName));
-    for (const [partition, own] of this.#live) if (own.has(budgetName)) accounts.set(partition, own.get(budgetName)!);
+    const accounts = new Map(this.#lastReading.get(budgetName));
+    for (const [partition, own] of this.#localAccounts) if (own.has(budgetName)) accounts.set(partition, own.get(budgetName)!);
     return totalBudget(accounts.values(), limit, now);
   }
 
@@ -93,14 +97,18 @@ export class NodeBudgets {
    * if the last one is stale, or if this node has since spent the remainder or its share of it.
    */
   #pausedUntil(budgetName: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
-    const { exhausted, resumesAt, used: seen } = totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, now);
+    const {
+      exhausted,
+      resumesAt,
+      used: usedAtReading,
+    } = totalBudget(this.#lastReading.get(budgetName)?.values() ?? [], limit, now);
     if (exhausted) return resumesAt ?? Infinity;
     if (performance.now() - this.#readAt > AGE_MS_MAX) return now + READ_MS;
     const total = this.#total(budgetName, limit, now);
     const { used } = total;
     const isUsedUp = total.exhausted || (wanted !== undefined && !canAfford(total, wanted));
     const hasSpentShare = (unit: 'tokens' | 'usd'): boolean =>
-      (used[unit] - seen[unit]) * this.#nodes >= (limit[unit] ?? Infinity) - seen[unit];
+      (used[unit] - usedAtReading[unit]) * this.#nodeCount >= (limit[unit] ?? Infinity) - usedAtReading[unit];
     return isUsedUp || hasSpentShare('tokens') || hasSpentShare('usd') ? now + READ_MS : null;
   }
 }

@@ -59,15 +59,15 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
   const lease = holdClusterLease(mirror.register.path);
   const acknowledge = createHaltAcknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
-  let policy = '';
+  let mirroredRevision = '';
   const renew = async (): Promise<void> => {
     const askedAt = performance.now();
     await mirror.pull();
     await mirror.publish();
     await acknowledge();
     const revision = `${await policyRevision(heartbeatDatabase)} ${policyVersion(home)}`;
-    if (revision !== policy) await mirrorPolicy(database, new PolicyFiles(home));
-    policy = revision;
+    if (revision !== mirroredRevision) await mirrorPolicy(database, new PolicyFiles(home));
+    mirroredRevision = revision;
     // The halt lease lasts a full lease period, whereas the node stops relying on its node lease somewhat earlier. In a database
     // outage the partitions therefore close before the gate starts to deny their messages.
     lease.until = askedAt + fleet.leaseMs;
@@ -93,8 +93,8 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       failure = errorMessage(error);
     }
   });
-  const isFresh = (): boolean => lease.until - performance.now() > fleet.leaseMs / 4;
-  const stopListening = node.onRenewed(() => void (isFresh() || renewing.wake()));
+  const hasFreshHaltLease = (): boolean => lease.until - performance.now() > fleet.leaseMs / 4;
+  const stopListening = node.onRenewed(() => void (hasFreshHaltLease() || renewing.wake()));
   const budgets = shareBudgets(node, stopping.signal);
   node.monitor({
     notReady: () =>
@@ -120,19 +120,19 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       rmSync(directory, { recursive: true, force: true });
       return {
         ...host,
-        async open(held) {
+        async open(hostLease) {
           // After an outage the node lease may be renewed before the halt lease. If the partition opened then, the gate would
           // deny its messages and they would become dead letters.
-          if (!isFresh()) throw new StoreError('busy', 'the node has no halt lease');
-          const backend = withBlobCache(held.backend, directory, held.lost);
+          if (!hasFreshHaltLease()) throw new StoreError('busy', 'the node has no halt lease');
+          const backend = withBlobCache(hostLease.backend, directory, hostLease.lost);
           const serve = (commands: HostCommands): (() => void) =>
-            held.backend.serve!({
+            hostLease.backend.serve!({
               ...commands,
               // Pull the halt log first, because it lists the operators who may approve, and the list may have changed since the
               // last renewal.
               approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
             });
-          return host.open({ ...held, backend: { ...backend, serve } });
+          return host.open({ ...hostLease, backend: { ...backend, serve } });
         },
       };
     },

@@ -68,7 +68,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
   };
   const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetStatus(agent.name) }));
-  const letters = Map.groupBy(
+  const deadLettersByAgent = Map.groupBy(
     dead.flatMap(({ records }) => records),
     ({ value }) => basename((value as unknown as DeadLetter).audience),
   );
@@ -91,7 +91,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     halt: fleetHaltState(halts, fleet.name, agents),
     asOf: Math.max(0, ...stored.map(({ asOf }) => asOf)),
     status: { ...merged, agents, budget: budgetStatus(WHOLE) },
-    letters: Object.fromEntries([...letters].map(([agent, own]) => [agent, own.length])),
+    letters: Object.fromEntries([...deadLettersByAgent].map(([agent, own]) => [agent, own.length])),
   };
   return { flow, nodes, partitions, halts, unreached };
 }

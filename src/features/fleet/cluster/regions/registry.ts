@@ -35,15 +35,22 @@ export function readRegions(main: Queryable, fleet: string): Promise<Region[]> {
  * Records which database stores a new region: `regionDatabase`, or the main database if that is null. Throws if the region is
  * already stored elsewhere.
  */
-export async function registerRegion(main: Database, fleet: FleetSettings, name: string, own: Database | null): Promise<Region> {
-  const find = async (): Promise<Region | undefined> => (await readRegions(main, fleet.name)).find((one) => one.name === name);
-  if ((await find()) === undefined) {
-    const [id, database] = own === null ? [null, null] : [await markRegionDatabase(own, fleet, name), own.name];
+export async function registerRegion(
+  main: Database,
+  fleet: FleetSettings,
+  name: string,
+  regionDatabase: Database | null,
+): Promise<Region> {
+  const findRegion = async (): Promise<Region | undefined> =>
+    (await readRegions(main, fleet.name)).find((one) => one.name === name);
+  if ((await findRegion()) === undefined) {
+    const [id, database] =
+      regionDatabase === null ? [null, null] : [await markRegionDatabase(regionDatabase, fleet, name), regionDatabase.name];
     const insert = 'INSERT INTO skein.cluster_region VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
     await main.query(insert, [fleet.name, name, id, database]);
   }
-  const region = (await find())!;
-  if (own !== null) await checkRegion(own, own.name, fleet, region);
+  const region = (await findRegion())!;
+  if (regionDatabase !== null) await checkRegion(regionDatabase, regionDatabase.name, fleet, region);
   else if (region.id !== null) throw regionError(`this node is in the region ${name}, but ${describeMissingUrl(region)}`);
   return region;
 }
@@ -53,13 +60,13 @@ export function describeMissingUrl({ name, database }: Region): string {
 }
 
 /** Throws unless `candidate` is the database of the region. `server` is the address of `candidate`, for the error message. */
-export async function checkRegion(within: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
+export async function checkRegion(candidate: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
   const { name, id, database } = region;
   if (id === null)
     throw regionError(
       `the region ${name} of the fleet ${fleet.name} has stored its data in the main database, and cannot be moved: leave out --region-store ${name}, or create a new fleet`,
     );
-  const marker = await readMarker(within, fleet.name);
+  const marker = await readMarker(candidate, fleet.name);
   if (marker?.id === id) return;
   throw regionError(
     `PostgreSQL at ${server} is not the database of the region ${name}: ${describeMarker(marker, fleet)}; pass the URL of the database that was first used (${database}), or restore that one`,
@@ -67,25 +74,27 @@ export async function checkRegion(within: Queryable, server: string, fleet: Flee
 }
 
 /** Marks a database as belonging to the region, and returns its id. */
-async function markRegionDatabase(own: Database, fleet: FleetSettings, name: string): Promise<string> {
+async function markRegionDatabase(regionDatabase: Database, fleet: FleetSettings, name: string): Promise<string> {
   const refused = (why: string): Error =>
-    regionError(`PostgreSQL at ${own.name} cannot be the database of the region ${name}: ${why}; use a database of its own`);
-  if ((await storedFleets(own)).some((one) => one.name === fleet.name))
+    regionError(
+      `PostgreSQL at ${regionDatabase.name} cannot be the database of the region ${name}: ${why}; use a database of its own`,
+    );
+  if ((await storedFleets(regionDatabase)).some((one) => one.name === fleet.name))
     throw refused(`it is the main database of a fleet ${fleet.name}`);
-  await migrate(own, 'region', MIGRATIONS);
+  await migrate(regionDatabase, 'region', MIGRATIONS);
   const insert = 'INSERT INTO skein.region_store VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
-  await own.query(insert, [fleet.name, fleet.id, name, randomUUID()]);
-  const marker = (await readMarker(own, fleet.name))!;
+  await regionDatabase.query(insert, [fleet.name, fleet.id, name, randomUUID()]);
+  const marker = (await readMarker(regionDatabase, fleet.name))!;
   if (marker.fleet_id !== fleet.id || marker.region !== name) throw refused(describeMarker(marker, fleet));
-  await migrateHistory(own);
+  await migrateHistory(regionDatabase);
   return marker.id;
 }
 
-async function readMarker(within: Queryable, fleet: string): Promise<Marker | undefined> {
-  const exists = await within.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'region_store'");
+async function readMarker(candidate: Queryable, fleet: string): Promise<Marker | undefined> {
+  const exists = await candidate.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'region_store'");
   return exists.length === 0
     ? undefined
-    : (await within.query<Marker>('SELECT * FROM skein.region_store WHERE fleet = $1', [fleet]))[0];
+    : (await candidate.query<Marker>('SELECT * FROM skein.region_store WHERE fleet = $1', [fleet]))[0];
 }
 
 function describeMarker(marker: Marker | undefined, fleet: FleetSettings): string {

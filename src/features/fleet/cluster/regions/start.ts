@@ -42,16 +42,19 @@ export async function startRegions(
   checkRegionUrls(regionStores);
   const { database: main, fleet } = node;
   const [nodeRegion, configuredRegions] = [node.labels['region'], Object.keys(regionStores)];
-  const placed = agents.map(({ plan }) => plan.placement?.['region']);
+  const agentRegions = agents.map(({ plan }) => plan.placement?.['region']);
   const warn = (detail: string): void => node.report('warn', detail);
   const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
   const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
   try {
     const [shard] = findShardSupport(agents);
-    const stored = configuredRegions.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
-    shard?.checkResidency(agents, [...configuredRegions, ...stored.flatMap(({ name, id }) => (id === null ? [] : [name]))]);
-    const known = stored.map(({ name }) => name);
-    const unknown = configuredRegions.find((name) => !placed.includes(name) && !known.includes(name));
+    const registeredRegions = configuredRegions.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
+    shard?.checkResidency(agents, [
+      ...configuredRegions,
+      ...registeredRegions.flatMap(({ name, id }) => (id === null ? [] : [name])),
+    ]);
+    const known = registeredRegions.map(({ name }) => name);
+    const unknown = configuredRegions.find((name) => !agentRegions.includes(name) && !known.includes(name));
     if (unknown !== undefined)
       throw new InvalidOptionError(
         `the region ${unknown} is given a database, but no agent of the fleet ${fleet.name} has the placement region=${unknown}`,
@@ -62,7 +65,7 @@ export async function startRegions(
     if (nodeRegion === undefined) return regions;
     const region = await registerRegion(main, fleet, nodeRegion, database);
     if (database === null) {
-      if (placed.includes(nodeRegion))
+      if (agentRegions.includes(nodeRegion))
         node.report('warn', `the region ${nodeRegion} has no database of its own, so its data is in PostgreSQL at ${main.name}`);
       return regions;
     }

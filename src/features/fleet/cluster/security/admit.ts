@@ -54,18 +54,18 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   // Check the master key first, so that a missing or wrong one does not use up the single-use join token.
   const fields = security.encrypt === 'fields' ? options.fields : null;
   const openKeyring = (): Promise<Keyring | null> => Keyring.open(database, fleet, security.keySource, fields);
-  const stored = await openKeyring();
+  const existingKeyring = await openKeyring();
   checkEncryption(options);
   const secret = memberSecret(options.directory);
   await changeSecurity(database, fleet, async (transaction, row) => {
     await enforceTrustDomain(transaction, row, credentials, options);
     await enroll(transaction, fleet, row.locked, { name, session, secret, spiffeId, token: security.joinToken });
   });
-  const isFirst =
-    security.keySource !== undefined && stored === null && (await enableEncryption(database, fleet, security.keySource));
-  if (isFirst && (await hasStoredData(database, fleet)))
+  const hasEnabledEncryption =
+    security.keySource !== undefined && existingKeyring === null && (await enableEncryption(database, fleet, security.keySource));
+  if (hasEnabledEncryption && (await hasStoredData(database, fleet)))
     options.onWarning(`the fleet ${fleet} is encrypted from now on; what it has stored so far stays unencrypted`);
-  const cipher = stored ?? (await openKeyring());
+  const cipher = existingKeyring ?? (await openKeyring());
   const seal = await openSeal(database, fleet, cipher);
 
   let problems: string[] = [];

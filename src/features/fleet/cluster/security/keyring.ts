@@ -125,13 +125,13 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   if (rows.length === 0)
     throw new SkeinError('not-encrypted', `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`);
   if (source === undefined) throw keyMissingError(fleet, rows[0]!.source);
-  const [before, after] = [masterKey(source), masterKey(to ?? source)];
-  const keys = await Promise.all(rows.map(async (row) => ({ number: row.number, key: await unwrap(before, fleet, row) })));
+  const [oldMaster, newMaster] = [masterKey(source), masterKey(to ?? source)];
+  const keys = await Promise.all(rows.map(async (row) => ({ number: row.number, key: await unwrap(oldMaster, fleet, row) })));
   if (to === undefined) keys.push({ number: rows.at(-1)!.number + 1, key: randomBytes(32) });
   const rewrapped = await Promise.all(
     keys.map(async ({ number, key }) => {
-      const row = { number, source: after.source, wrapped: await after.wrap(key) };
-      await unwrap(after, fleet, row); // check before storing: a master key in Vault may permit wrapping but not unwrapping
+      const row = { number, source: newMaster.source, wrapped: await newMaster.wrap(key) };
+      await unwrap(newMaster, fleet, row); // check before storing: a master key in Vault may permit wrapping but not unwrapping
       return row;
     }),
   );

@@ -61,7 +61,7 @@ export class ClusterSeal {
   }
 
   async seal(message: Uint8Array, context: string): Promise<Uint8Array> {
-    if (this.#reading === null) await this.#refreshAfter(FRESH_MS);
+    if (this.#reading === null) await this.#refreshIfOlderThan(FRESH_MS);
     const header = Buffer.alloc(HEADER_BYTES);
     header.writeUInt32BE(this.#generation);
     header.writeUIntBE(this.#now(), 4, 6);
@@ -71,7 +71,7 @@ export class ClusterSeal {
   async open(sealed: Uint8Array, context: string): Promise<Uint8Array> {
     const bytes = asBuffer(sealed);
     const header = bytes.subarray(0, HEADER_BYTES);
-    if (header.length === HEADER_BYTES && header.readUInt32BE() > this.#generation) await this.#refreshAfter(REREAD_MS);
+    if (header.length === HEADER_BYTES && header.readUInt32BE() > this.#generation) await this.#refreshIfOlderThan(REREAD_MS);
     const opened = this.#key.open(bytes.subarray(HEADER_BYTES), associatedData(header, context));
     if (opened === null) throw new Error("the message is not sealed with the fleet's present key");
     const time = header.readUIntBE(4, 6);
@@ -104,7 +104,7 @@ export class ClusterSeal {
     return true;
   }
 
-  async #refreshAfter(ageMs: number): Promise<void> {
+  async #refreshIfOlderThan(ageMs: number): Promise<void> {
     if (performance.now() - this.#readAt < ageMs) return;
     await Promise.race([this.refresh().catch(() => {}), sleep(WAIT_MS, undefined, { ref: false })]);
   }

@@ -24,11 +24,11 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
   const keys = new Set(names.map((name) => JSON.stringify(name)));
   // In JSON that is nested inside a string, a property name is followed by an escaped quote, so these patterns are a name plus a
   // backslash.
-  const nested = [...keys].map((key) => `${key.slice(1, -1)}\\`);
-  const markers = [PREFIX, ...keys, ...nested];
+  const nestedKeys = [...keys].map((key) => `${key.slice(1, -1)}\\`);
+  const markers = [PREFIX, ...keys, ...nestedKeys];
   const sealFields = (json: string): string => {
-    if (!markers.some((sign) => json.includes(sign))) return json;
-    let [result, copied] = ['', 0];
+    if (!markers.some((marker) => json.includes(marker))) return json;
+    let [result, copiedUpTo] = ['', 0];
     for (let start = json.indexOf('"'); start !== -1;) {
       let end = stringEnd(json, start);
       const text = json.slice(start, end);
@@ -36,17 +36,17 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
       if (isField) [start, end] = [end + 1, valueEnd(json, end + 1)];
       // Encrypt the whole value if it belongs to a listed field. Also encrypt a user's string that looks like ciphertext, so that
       // decryption restores it unchanged.
-      const isWhole = isField || text.includes(PREFIX);
-      if (isWhole || nested.some((name) => text.includes(name))) {
-        const inner = isWhole ? null : jsonInside(text);
-        result += json.slice(copied, start);
+      const sealsWholeValue = isField || text.includes(PREFIX);
+      if (sealsWholeValue || nestedKeys.some((name) => text.includes(name))) {
+        const inner = sealsWholeValue ? null : jsonInside(text);
+        result += json.slice(copiedUpTo, start);
         result += inner === null ? sealWhole(json.slice(start, end), seal) : JSON.stringify(sealFields(inner));
-        copied = end;
-        if (result.length - copied > GROWTH_CHARS_MAX) return sealWhole(json, seal);
+        copiedUpTo = end;
+        if (result.length - copiedUpTo > GROWTH_CHARS_MAX) return sealWhole(json, seal);
       }
       start = json.indexOf('"', end);
     }
-    return result + json.slice(copied);
+    return result + json.slice(copiedUpTo);
   };
   return sealFields;
 }
@@ -54,19 +54,19 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
 /** Replaces every sealed value in JSON text with its original. `open` decrypts one base 64 value. */
 export function openSealed(json: string, open: (base64: string) => string): string {
   if (!json.includes(PREFIX)) return json;
-  let [result, copied] = ['', 0];
+  let [result, copiedUpTo] = ['', 0];
   for (let start = json.indexOf('"'); start !== -1;) {
     const end = stringEnd(json, start);
     const text = json.slice(start, end);
     if (text.includes(PREFIX)) {
-      result += json.slice(copied, start);
+      result += json.slice(copiedUpTo, start);
       if (SEALED.test(text)) result += open(text.slice(PREFIX.length + 1, -1));
       else result += text.includes(`\\"${PREFIX}`) ? JSON.stringify(openSealed(JSON.parse(text) as string, open)) : text;
-      copied = end;
+      copiedUpTo = end;
     }
     start = json.indexOf('"', end);
   }
-  return result + json.slice(copied);
+  return result + json.slice(copiedUpTo);
 }
 
 /**

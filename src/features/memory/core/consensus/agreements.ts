@@ -105,13 +105,13 @@ export class Agreements implements MemoryPart {
     else if (key.startsWith(MEMORY_KEY)) this.#processProposal(key.slice(MEMORY_KEY.length), turn);
     else {
       this.#slots.timer(key.slice(SLOT_KEY.length), turn);
-      this.#proceed(key.slice(SLOT_KEY.length), turn);
+      this.#advanceSlots(key.slice(SLOT_KEY.length), turn);
     }
   }
 
   outcome(key: string, outcome: Outcome, turn: Turn): void {
     this.#slots.outcome(key.slice(SLOT_KEY.length), outcome, turn);
-    this.#proceed(key.slice(SLOT_KEY.length), turn);
+    this.#advanceSlots(key.slice(SLOT_KEY.length), turn);
   }
 
   /** Returns the ids of the memories that were decided for a question, oldest first. */
@@ -126,13 +126,13 @@ export class Agreements implements MemoryPart {
 
   /** Whether the group has decided on a memory that replaces this one. */
   isReplaced(id: string): boolean {
-    const found = this.#find(id);
+    const found = this.#findProposal(id);
     return found !== null && this.#slots.decision(slotId(this.#group, found.proposal.question, id)) !== null;
   }
 
   /** Returns the proposal's status, or null if there is no such universal memory. */
   proposalStatus(id: string): ProposalStatus | null {
-    const found = this.#find(id);
+    const found = this.#findProposal(id);
     if (found === null) return null;
     const { scope, engram: entry, proposal } = found;
     const decided = this.#slots.decision(slotId(this.#group, proposal.question, proposal.replaces));
@@ -172,13 +172,13 @@ export class Agreements implements MemoryPart {
     // Start a queued slot when another member runs it. Members start slots in different orders and would otherwise deadlock.
     if (this.#queued.has(message.slot)) this.#start(message.slot, incoming);
     this.#slots.receive(from, message, incoming);
-    this.#proceed(message.slot, incoming);
+    this.#advanceSlots(message.slot, incoming);
     return null;
   }
 
   /** Advances one proposal: waits for or starts its slot, signs it if it won, or drops it. */
   #processProposal(id: string, turn: Turn): void {
-    const found = this.#find(id);
+    const found = this.#findProposal(id);
     if (found === null || !this.#isMember) return this.#finish(id, turn);
     const { scope, engram: entry, proposal } = found;
     const { question, replaces, statement } = proposal;
@@ -187,7 +187,7 @@ export class Agreements implements MemoryPart {
     const isUnrecordedDecision = !entry.proposed && this.#slots.decision(slot) === null;
     if (isUnrecordedDecision && this.#signers(scope, id, proposal).length >= this.#group.quorum) {
       this.#slots.learn(slot, `${id} ${statement}`, turn);
-      this.#proceed(slot, turn);
+      this.#advanceSlots(slot, turn);
     }
     // Archive a memory that has been replaced. It can be unarchived here if it arrived after its replacement, or if a replica
     // restored it.
@@ -197,14 +197,14 @@ export class Agreements implements MemoryPart {
       // This member missed an earlier decision in the chain. Ask the group for that decision, because the memory that won may
       // have been erased and would then never arrive through a sync.
       const missing = slotId(this.#group, question, chain.at(-1) ?? null);
-      this.#wait(id, missing, turn);
+      this.#setAwaitedSlot(id, missing, turn);
       this.#slots.inquire(missing, turn);
       return turn.out.timer(MEMORY_KEY + id, turn.now + INQUIRE_MS);
     }
     const decided = this.#slots.decision(slot);
     // An archived memory does not compete. Otherwise, importing a fact's history could get an old value decided.
     if (decided === null && !entry.archived) {
-      this.#wait(id, slot, turn);
+      this.#setAwaitedSlot(id, slot, turn);
       if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) this.#start(slot, turn);
       else this.#queued.add(slot);
       return;
@@ -218,30 +218,30 @@ export class Agreements implements MemoryPart {
   #start(slot: string, turn: Turn): void {
     this.#queued.delete(slot);
     for (const id of this.#waiting.get(slot) ?? []) {
-      const found = this.#find(id);
+      const found = this.#findProposal(id);
       if (found === null || slotId(this.#group, found.proposal.question, found.proposal.replaces) !== slot) continue;
       const isOwn = found.scope.wasCreatedWith(id, this.#keys.publicKey);
       this.#slots.propose(slot, `${id} ${found.proposal.statement}`, isOwn, turn);
     }
-    this.#wake(slot, turn);
+    this.#wakeProposals(slot, turn);
   }
 
   /** Wakes the proposals of a slot if it is decided, and starts queued slots while there is capacity. */
-  #proceed(slot: string, turn: Turn): void {
-    this.#wake(slot, turn);
+  #advanceSlots(slot: string, turn: Turn): void {
+    this.#wakeProposals(slot, turn);
     for (const next of this.#queued) {
       if (this.#slots.activeCount >= ACTIVE_MAX) break;
       this.#start(next, turn);
     }
   }
 
-  #wake(slot: string, { now, out }: Turn): void {
+  #wakeProposals(slot: string, { now, out }: Turn): void {
     if (this.#slots.decision(slot) === null) return;
     for (const id of this.#waiting.get(slot) ?? []) out.timer(MEMORY_KEY + id, now);
   }
 
   /** Records which slot a proposal waits for. A slot that no proposal waits for is abandoned. */
-  #wait(id: string, slot: string | null, turn: Turn): void {
+  #setAwaitedSlot(id: string, slot: string | null, turn: Turn): void {
     const before = this.#pending.get(id) ?? null;
     if (before === slot) return;
     this.#pending.set(id, slot);
@@ -252,17 +252,17 @@ export class Agreements implements MemoryPart {
     this.#waiting.delete(before);
     this.#queued.delete(before);
     this.#slots.abandon(before);
-    this.#proceed(before, turn);
+    this.#advanceSlots(before, turn);
   }
 
   #finish(id: string, turn: Turn): void {
-    this.#wait(id, null, turn);
+    this.#setAwaitedSlot(id, null, turn);
     if (this.#pending.delete(id)) turn.out.put(PENDING_TABLE, id, null);
   }
 
   /** Signs the winning proposal. The memory that it replaces is archived first, so that no replica shows both as agreed. */
   #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
-    const replaced = replaces === null ? null : this.#find(replaces);
+    const replaced = replaces === null ? null : this.#findProposal(replaces);
     if (replaced !== null && !replaced.engram.archived)
       this.#scopes.getForWrite(replaced.scope.name, out).archive(replaces!, true, now);
     const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
@@ -283,7 +283,9 @@ export class Agreements implements MemoryPart {
     });
   }
 
-  #find(id: string): { readonly scope: EntryScope; readonly engram: memory.EngramRecord; readonly proposal: Proposal } | null {
+  #findProposal(
+    id: string,
+  ): { readonly scope: EntryScope; readonly engram: memory.EngramRecord; readonly proposal: Proposal } | null {
     const scope = this.#scopes.findByEntryId(id);
     const entry = scope !== null && baseScopeName(scope.name) === 'universal' ? scope.read(id) : null;
     return entry === null ? null : { scope: scope!, engram: entry, proposal: buildProposal(this.#group, entry) };

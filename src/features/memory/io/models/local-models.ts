@@ -37,7 +37,7 @@ export function localProvider(given: true | string): Provider {
     label,
     batchMax: undefined,
     embed: (texts) =>
-      ask({ task: 'embed', model, texts }).catch((error: unknown) => {
+      runModel({ task: 'embed', model, texts }).catch((error: unknown) => {
         throw new EmbeddingError('unavailable', `${label} failed: ${errorMessage(error)}`);
       }),
   };
@@ -46,7 +46,7 @@ export function localProvider(given: true | string): Provider {
 export function localReranker(given: true | string): (query: string, texts: readonly string[]) => Promise<number[]> {
   const model = resolveModel('rerank', given);
   return async (query, texts) =>
-    (await ask({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);
+    (await runModel({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);
 }
 
 /**
@@ -58,9 +58,9 @@ function resolveModel(task: ModelRequest['task'], given: true | string): string 
   return /^\w[\w.-]*\/\w[\w.-]*$/.test(given) && !existsSync(dirname(given)) ? given : resolve(given);
 }
 
-function ask(request: Omit<ModelRequest, 'id' | 'cache'>): Promise<number[][]> {
+function runModel(request: Omit<ModelRequest, 'id' | 'cache'>): Promise<number[][]> {
   if (current?.isUsable !== true) current = new ModelProcess();
-  return current.ask({ ...request, cache: join(cacheHome(), 'models') });
+  return current.request({ ...request, cache: join(cacheHome(), 'models') });
 }
 
 class ModelProcess {
@@ -90,7 +90,7 @@ class ModelProcess {
     this.#child.channel?.unref();
   }
 
-  ask(request: Omit<ModelRequest, 'id'>): Promise<number[][]> {
+  request(request: Omit<ModelRequest, 'id'>): Promise<number[][]> {
     const [id, answer] = [++this.#lastId, Promise.withResolvers<number[][]>()];
     this.#waiting.set(id, answer);
     this.#child.send({ id, ...request });

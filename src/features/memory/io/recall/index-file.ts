@@ -13,8 +13,8 @@ const LAYOUT = 5; // the file format version; an older file is rebuilt, and a ne
 /** A length class is a memory's number of terms, rounded on a logarithmic scale. */
 export const LENGTH_CLASSES = 16;
 const CLASSES_PER_DOUBLING = 1.4;
-const ENTRY = 'SELECT entry.row, entry.id, content, changed FROM';
-const LISTED = '(SELECT value FROM json_each(?))';
+const SELECT_ENTRY = 'SELECT entry.row, entry.id, content, changed FROM';
+const JSON_LIST = '(SELECT value FROM json_each(?))';
 
 const SCHEMA = `
   BEGIN;
@@ -142,7 +142,7 @@ export class IndexFile {
   corpus(scopes: readonly string[]): Corpus {
     const { entries, length, others } = this.#sql(
       `SELECT total(entries) AS entries, total(length) AS length, (SELECT count(*) FROM (SELECT 1 FROM scope LIMIT ?)) - count(*) AS others
-       FROM scope WHERE name IN ${LISTED}`,
+       FROM scope WHERE name IN ${JSON_LIST}`,
     ).get(scopes.length + 1, JSON.stringify(scopes)) as { entries: number; length: number; others: number };
     return { entries, averageLength: Math.max(1, length / Math.max(1, entries)), isWhole: others === 0 };
   }
@@ -156,18 +156,18 @@ export class IndexFile {
 
   /** Returns the entries with these row ids, in the order given. */
   entriesAt(rows: readonly number[]): readonly Entry[] {
-    return this.#entries(`${ENTRY} json_each(?) CROSS JOIN entry ON row = value`, JSON.stringify(rows));
+    return this.#entries(`${SELECT_ENTRY} json_each(?) CROSS JOIN entry ON row = value`, JSON.stringify(rows));
   }
 
   entriesByIds(ids: readonly string[]): readonly Entry[] {
-    return this.#entries(`${ENTRY} json_each(?) CROSS JOIN entry ON entry.id = value`, JSON.stringify(ids));
+    return this.#entries(`${SELECT_ENTRY} json_each(?) CROSS JOIN entry ON entry.id = value`, JSON.stringify(ids));
   }
 
   /** One page of the entries of these scopes, most recently changed first. */
   newest(scopes: readonly string[], match: string | null, after: Entry | null, limit: number): readonly Entry[] {
     const matching = match === null ? '' : 'AND +row IN (SELECT rowid FROM words WHERE words MATCH ?)';
     return this.#entries(
-      `${ENTRY} entry INDEXED BY newest WHERE (changed, row) < (?, ?) AND scope IN (SELECT id FROM scope WHERE name IN ${LISTED})
+      `${SELECT_ENTRY} entry INDEXED BY newest WHERE (changed, row) < (?, ?) AND scope IN (SELECT id FROM scope WHERE name IN ${JSON_LIST})
        ${matching} ORDER BY changed DESC, row DESC LIMIT ?`,
       after?.changed ?? Number.MAX_SAFE_INTEGER,
       after?.row ?? 0,
@@ -198,7 +198,7 @@ export class IndexFile {
     // Insert and select separately, because RETURNING would open a savepoint, at which FTS5 writes a segment.
     this.#sql('INSERT OR IGNORE INTO scope (name, entries, length) VALUES (?, 0, 0)').run(record.scope);
     const scope = Number(this.#sql('SELECT id FROM scope WHERE name = ?').get(record.scope)!['id']);
-    this.#count(scope, 1, row);
+    this.#updateScopeTotals(scope, 1, row);
     const values = [row, record.id, scope, Math.floor(record.changed), duplicateHash(record), fingerprint];
     this.#sql('INSERT INTO entry VALUES (?, ?, ?, ?, ?, ?)').run(...values);
     this.#sql('INSERT INTO words (rowid, tokens) VALUES (?, ?)').run(BigInt(row), [...tokens].join(' '));
@@ -214,11 +214,11 @@ export class IndexFile {
   #remove(row: number, scope: number): void {
     this.#sql('DELETE FROM entry WHERE row = ?').run(row);
     this.#sql('DELETE FROM words WHERE rowid = ?').run(BigInt(row));
-    this.#count(scope, -1, row);
+    this.#updateScopeTotals(scope, -1, row);
     this.#sql('DELETE FROM scope WHERE id = ? AND entries = 0').run(scope);
   }
 
-  #count(scope: number, change: number, row: number): void {
+  #updateScopeTotals(scope: number, change: number, row: number): void {
     this.#sql('UPDATE scope SET entries = entries + ?, length = length + ? WHERE id = ?').run(
       change,
       change * approximateTermCount(row),

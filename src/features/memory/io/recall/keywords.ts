@@ -87,7 +87,7 @@ export function plainKeyword(text: string, word: string): Keyword {
 function* eachKeyword(query: string): Generator<Keyword, void> {
   for (const { text, isUnspaced, isPrefix } of splitIntoChunks(query)) {
     if (isUnspaced) {
-      yield* isHangul(text) ? [koreanKeyword(text)] : segmented(text);
+      yield* isHangul(text) ? [koreanKeyword(text)] : segmentedKeywords(text);
       continue;
     }
     const words = splitIntoWords(text).filter(({ folded }) => folded !== '');
@@ -124,10 +124,11 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
     return { ...whole, forms: [...whole.forms, spelledOut], fallback };
   }
   // Müller is also written Mueller.
-  const spelled = /[äöü]/i.test(text)
+  const umlautVariant = /[äöü]/i.test(text)
     ? splitIntoWords(text.replaceAll(/[äöü]/gi, '$&e').toLowerCase())[0]!.folded
     : folded.replaceAll(/(?<=^|[^aeiouq])([aou])e(?=[^aeiou]..)/g, '$1');
-  const forms = spelled === folded ? whole.forms : [...whole.forms, { match: matchAny([toIndexTerm(spelled)]), weight: 0.8 }];
+  const forms =
+    umlautVariant === folded ? whole.forms : [...whole.forms, { match: matchAny([toIndexTerm(umlautVariant)]), weight: 0.8 }];
   if (!/^\p{Lu}\p{Ll}{3}/u.test(text)) return { ...whole, forms };
   // A capitalized word may be a German noun, so fall back to its plural forms.
   const plurals = matchAny(['n', 'en', 'er'].map((ending) => toIndexTerm(folded + ending)));
@@ -145,30 +146,30 @@ function prefixKeyword({ text, folded }: Word): Keyword {
  * Splits Chinese, Japanese or Thai text into keywords. Memories are indexed by character pairs, so a match does not depend on how
  * the memory's text would be split into words.
  */
-function* segmented(run: string): Generator<Keyword, void> {
+function* segmentedKeywords(run: string): Generator<Keyword, void> {
   segmenter ??= new Intl.Segmenter('und', { granularity: 'word' });
   // Segment in pieces, because the segmenter takes quadratic time.
   const words = run.match(/.{1,500}/gu)!.flatMap((piece) => Array.from(segmenter!.segment(piece), ({ segment }) => segment));
   for (const word of words) {
     const bare = word.replace(/(?<=..)ー$/u, '');
-    const forms = [{ match: substring(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];
+    const forms = [{ match: substringMatch(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];
     // Also search for the kanji stem, so that 食べる (eat) finds 食べました (ate).
     const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0];
-    if (root !== undefined) forms.push({ match: substring(root), weight: 0.6 });
+    if (root !== undefined) forms.push({ match: substringMatch(root), weight: 0.6 });
     const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? characterPairs(word) : [];
     yield {
       text: word,
       forms,
-      fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })),
+      fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substringMatch(pair), weight: 0.6 }] })),
     };
   }
   // The segmenter splits names and technical terms, so reward memories in which neighbouring words are adjacent.
   for (const [i, word] of words.slice(1).entries()) {
     if ([words[i]!, word].some((each) => STOP_WORDS.has(each) || KANA_GRAMMAR.test(each))) continue;
-    yield { text: words[i] + word, forms: [{ match: substring(words[i] + word), weight: 1 }], isPhrase: true };
+    yield { text: words[i] + word, forms: [{ match: substringMatch(words[i] + word), weight: 1 }], isPhrase: true };
   }
   // Also search for a hiragana run as a whole, because the segmenter splits an unknown word into what look like particles.
-  if (words.length > 1 && /^\p{sc=Hira}+$/u.test(run)) yield { text: run, forms: [{ match: substring(run), weight: 1 }] };
+  if (words.length > 1 && /^\p{sc=Hira}+$/u.test(run)) yield { text: run, forms: [{ match: substringMatch(run), weight: 1 }] };
 }
 
 /**
@@ -177,24 +178,24 @@ function* segmented(run: string): Generator<Keyword, void> {
  */
 function koreanKeyword(word: string): Keyword {
   const bare = word.replace(KOREAN_PARTICLE, '');
-  const forms = [{ match: word.length === 1 ? matchAny([word]) : substring(word), weight: 1 }];
+  const forms = [{ match: word.length === 1 ? matchAny([word]) : substringMatch(word), weight: 1 }];
   // Also search for the word without its particle. If only one syllable remains, it gets less weight, because the removed
   // syllable may have been part of the noun.
   if (bare !== word)
-    forms.push(bare.length === 1 ? { match: matchAny([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
-  let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];
+    forms.push(bare.length === 1 ? { match: matchAny([bare]), weight: 0.5 } : { match: substringMatch(bare), weight: 1 });
+  let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substringMatch(word), weight: 0.5 }] }] : [];
   for (let length = 2; length < Math.min(bare.length, 12); length++) {
     const text = bare.slice(0, length);
-    shorter = [{ text, forms: [{ match: substring(text), weight: 0.8 }], fallback: shorter }];
+    shorter = [{ text, forms: [{ match: substringMatch(text), weight: 0.8 }], fallback: shorter }];
   }
-  const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substring(bare.slice(-2)), weight: 0.5 }] }];
+  const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substringMatch(bare.slice(-2)), weight: 0.5 }] }];
   // These syllables end a verb. The end of a verb is only grammar, so it is not used as a fallback.
-  const isCommand = /[다요까]$/.test(bare);
-  return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isCommand ? shorter : [...shorter, ...rest] };
+  const isVerb = /[다요까]$/.test(bare);
+  return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isVerb ? shorter : [...shorter, ...rest] };
 }
 
 /** Returns an FTS5 expression for the memories that contain all character pairs of `text`. */
-function substring(text: string): string {
+function substringMatch(text: string): string {
   const pairs = characterPairs(text).slice(0, 64);
   return pairs.length === 0 ? `"${text}"*` : matchAll(pairs);
 }

@@ -152,8 +152,8 @@ class Lookup {
     }
     const findAll = (others: readonly Keyword[]): readonly Match[] =>
       others.flatMap((other) => this.#find(other, isExpanded, weight * FALLBACK_WEIGHT));
-    const instead = findAll(fallback);
-    if (instead.length > 0 || word === undefined || !isExpanded) return instead;
+    const fallbackMatches = findAll(fallback);
+    if (fallbackMatches.length > 0 || word === undefined || !isExpanded) return fallbackMatches;
     const isKnown = (part: string): boolean => !isStopWord(part) && this.#rows(matchAny([toIndexTerm(part)])).length > 0;
     return findAll(splitCompound(word, isKnown).map((part) => plainKeyword(part, part)));
   }

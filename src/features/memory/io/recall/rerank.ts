@@ -8,9 +8,9 @@ const QUERY_CHARS_MAX = 1000;
 const TEXT_CHARS_MAX = 2000;
 /**
  * The model's order is combined with the original order by reciprocal rank fusion. The original order, weighted by
- * `FIRST_WEIGHT`, reflects what the model does not see: conversation context, authors and dates.
+ * `ORIGINAL_ORDER_WEIGHT`, reflects what the model does not see: conversation context, authors and dates.
  */
-const [RANK_OFFSET, FIRST_WEIGHT] = [5, 1];
+const [RANK_OFFSET, ORIGINAL_ORDER_WEIGHT] = [5, 1];
 const WARNING_EVERY_MS = 600_000;
 
 /** Returns one score for each text. The higher it is, the better the text answers the query. */
@@ -38,7 +38,7 @@ export async function rerankResults(rerank: Rerank, query: string, { results, ga
     const byModel = [...best.keys()].toSorted((a, b) => scores[b]! - scores[a]!);
     const fused = byModel.map((first, rank) => ({
       first,
-      score: 1 / (RANK_OFFSET + rank) + FIRST_WEIGHT / (RANK_OFFSET + first),
+      score: 1 / (RANK_OFFSET + rank) + ORIGINAL_ORDER_WEIGHT / (RANK_OFFSET + first),
     }));
     const ordered = fused.toSorted((a, b) => b.score - a.score).map(({ first }) => best[first]!);
     return { results: [...ordered, ...results.slice(RERANK_COUNT)], gaps };

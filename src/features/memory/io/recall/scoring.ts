@@ -22,7 +22,7 @@ const NEIGHBOURS = [
   [-2, 0.5],
   [2, 0.35],
 ] as const;
-const SHARED = 0.1; // a memory that has the keyword itself still gains at least this fraction of the inherited score
+const MIN_INHERITED_FRACTION = 0.1; // a memory that has the keyword itself still gains at least this fraction of the inherited score
 const NEIGHBOUR_MS = 30 * 60_000;
 /** The boost if a keyword is the memory's author, subject or leading label. */
 const TOPIC_FACTOR = 1.5;
@@ -48,13 +48,13 @@ export class Ranking {
   readonly #matches: Matches;
   readonly #rarest: readonly Match[];
   /** The sum of each memory's keyword scores. Like the next two arrays, it is indexed by `rowSerial`. */
-  readonly #own: Float32Array;
+  readonly #keywordScores: Float32Array;
   /** Each memory's boost for topic and time. */
-  readonly #factor: Float32Array;
-  /** How many keywords each memory matches exactly. A complete match needs `#required` of them. */
-  readonly #exact: Uint16Array;
+  readonly #boosts: Float32Array;
+  /** How many keywords each memory matches exactly. A complete match needs `#requiredCount` of them. */
+  readonly #exactCounts: Uint16Array;
   readonly #rows: number[] = [];
-  readonly #required: number;
+  readonly #requiredCount: number;
   readonly #entries = new Map<string, Entry | null>();
   readonly #read: (id: string) => memory.EngramRecord | null;
   readonly #conversations = new Map<string, string | null>();
@@ -65,20 +65,20 @@ export class Ranking {
     this.#matches = matches;
     this.#rarest = matches.matches.toSorted((a, b) => b.rarity - a.rarity).slice(0, CONTEXT_KEYWORDS_MAX);
     const size = rowSerial(file.lastRow) + 1;
-    const own = (this.#own = new Float32Array(size));
-    this.#factor = new Float32Array(size).fill(1);
-    this.#exact = new Uint16Array(size);
+    const own = (this.#keywordScores = new Float32Array(size));
+    this.#boosts = new Float32Array(size).fill(1);
+    this.#exactCounts = new Uint16Array(size);
     for (const { rows, scores, exact, isPhrase } of matches.matches) {
       for (let i = 0; i < rows.length; i++) {
         const serial = rowSerial(rows[i]!);
         if (own[serial] === 0) this.#rows.push(rows[i]!);
         own[serial]! += scores[i]!;
       }
-      if (!isPhrase) for (const row of exact) this.#exact[rowSerial(row)]! += 1;
+      if (!isPhrase) for (const row of exact) this.#exactCounts[rowSerial(row)]! += 1;
     }
-    this.#required = matches.matches.filter(({ isPhrase }) => !isPhrase).length;
-    for (const rows of matches.topics) for (const row of rows) this.#factor[rowSerial(row)] = TOPIC_FACTOR;
-    for (const row of matches.dated) this.#factor[rowSerial(row)]! *= PERIOD_FACTOR;
+    this.#requiredCount = matches.matches.filter(({ isPhrase }) => !isPhrase).length;
+    for (const rows of matches.topics) for (const row of rows) this.#boosts[rowSerial(row)] = TOPIC_FACTOR;
+    for (const row of matches.dated) this.#boosts[rowSerial(row)]! *= PERIOD_FACTOR;
   }
 
   /** Yields the candidates, best first. Context is looked up one batch at a time, so stopping early saves most of the work. */
@@ -90,7 +90,7 @@ export class Ranking {
     for (let end = order.length; end > 0;) {
       const groups = new Map<number, Entry[]>();
       const add = (entry: Entry): void => {
-        if (seen.has(entry.row) || this.#own[rowSerial(entry.row)] === 0) return;
+        if (seen.has(entry.row) || this.#keywordScores[rowSerial(entry.row)] === 0) return;
         seen.add(entry.row);
         if (groups.get(entry.content)?.push(entry) === undefined) groups.set(entry.content, [entry]);
       };
@@ -101,14 +101,14 @@ export class Ranking {
       const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
       // Add the neighbours to the batch only when no complete match is left for a later batch. Otherwise a neighbour with a
       // partial match could be yielded before a complete match.
-      if (this.#required > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
+      if (this.#requiredCount > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
         this.#loadNeighbours(best());
         for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
         this.#loadNeighbours(best());
       }
       const scored = Array.from(groups.values(), (entries) => ({
         entries,
-        score: this.#score(entries[0]!.row, this.#context(entries[0]!)),
+        score: this.#score(entries[0]!.row, this.#inheritedScore(entries[0]!)),
       }));
       yield* scored.toSorted((a, b) => b.score - a.score || b.entries[0]!.changed - a.entries[0]!.changed);
     }
@@ -134,23 +134,23 @@ export class Ranking {
 
   /** Returns a score from 0 to 1, or from 1 to 2 for a memory that has all keywords. */
   #score(row: number, context: number): number {
-    const score = (this.#own[rowSerial(row)]! + context) * this.#factor[rowSerial(row)]!;
+    const score = (this.#keywordScores[rowSerial(row)]! + context) * this.#boosts[rowSerial(row)]!;
     return score / (score + SCORE_MIDDLE) + (this.#isComplete(row) ? 1 : 0);
   }
 
   #isComplete(row: number): boolean {
-    return this.#exact[rowSerial(row)] === this.#required;
+    return this.#exactCounts[rowSerial(row)] === this.#requiredCount;
   }
 
   /** Returns the score that a memory inherits from its neighbours. For each keyword, the best neighbour counts. */
-  #context(entry: Entry): number {
+  #inheritedScore(entry: Entry): number {
     const neighbours = this.#neighbours(entry);
     if (neighbours.length === 0) return 0;
     let sum = 0;
     for (const { rows, scores } of this.#rarest) {
       const at = (row: number): number => scores[findRow(rows, row)] ?? 0;
       const inherited = Math.max(...neighbours.map(([{ row }, share]) => share * at(row)));
-      sum += Math.max(inherited - at(entry.row), SHARED * inherited);
+      sum += Math.max(inherited - at(entry.row), MIN_INHERITED_FRACTION * inherited);
     }
     return sum;
   }
@@ -160,7 +160,7 @@ export class Ranking {
     return NEIGHBOURS.flatMap(([distance, share]) => {
       const other = this.#entries.get(idAt(entry.id, distance)) ?? null;
       const isNear = other !== null && other.content !== entry.content && Math.abs(other.changed - entry.changed) <= NEIGHBOUR_MS;
-      if (!isNear || !(this.#own[rowSerial(other.row)]! > 0)) return [];
+      if (!isNear || !(this.#keywordScores[rowSerial(other.row)]! > 0)) return [];
       const conversation = this.#cachedConversation(entry);
       return conversation !== null && conversation === this.#cachedConversation(other) ? [[other, share] as const] : [];
     });

@@ -40,14 +40,20 @@ export async function recall(
 ): Promise<memory.Recalled> {
   const { text = '', limit = 20 } = search.request;
   const isSemantic = similar !== undefined && text.trim() !== '';
-  const near = isSemantic
+  const semantic = isSemantic
     ? await askSimilar(similar, text, search.scopes, limit, await buildFilter(index, search))
     : { ids: [], gaps: [] };
   const read = <T>(use: (search: Search) => T): Promise<T> => index.read((file) => use(new Search(index, file, search)));
-  if (rerank === undefined || text.trim() === '') return read((one) => one.answer(one.rank(near, limit)));
-  const { results, gaps } = await rerankResults(rerank, text, await read((one) => one.rank(near, Math.max(limit, RERANK_COUNT))));
+  if (rerank === undefined || text.trim() === '') return read((searcher) => searcher.answer(searcher.rank(semantic, limit)));
+  const { results, gaps } = await rerankResults(
+    rerank,
+    text,
+    await read((searcher) => searcher.rank(semantic, Math.max(limit, RERANK_COUNT))),
+  );
   // Filter again, because a memory may have been erased while the reranker ran.
-  return read((one) => one.answer({ results: results.filter(({ engram }) => index.readRecord(engram.id) !== null), gaps }));
+  return read((searcher) =>
+    searcher.answer({ results: results.filter(({ engram }) => index.readRecord(engram.id) !== null), gaps }),
+  );
 }
 
 /**
@@ -68,7 +74,7 @@ class Search {
   readonly #file: IndexFile;
   readonly #search: memory.RecallSearch;
   readonly #selection: Selection;
-  #read = 0;
+  #recordsRead = 0;
 
   constructor(index: MemoryIndex, file: IndexFile, search: memory.RecallSearch) {
     this.#index = index;
@@ -84,7 +90,7 @@ class Search {
     const matches = findMatches(this.#file, { text, scopes, tags, now });
     const ranking = matches === null ? null : new Ranking(this.#file, matches, (id) => this.#index.readRecord(id));
     const byWords = this.#select(ranking, near.ids.length === 0 ? limit : Math.max(limit, FUSED_MIN));
-    const isTruncated = this.#read >= READ_MAX && byWords.length < limit;
+    const isTruncated = this.#recordsRead >= READ_MAX && byWords.length < limit;
     const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
     const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
     const gaps = [...near.gaps];
@@ -114,7 +120,7 @@ class Search {
     let lowest = Infinity;
     for (const { entries, score } of ranking?.candidates() ?? this.#newest()) {
       const isFull = results.size >= wanted && (score < lowest || results.size >= TIED_MAX);
-      if (isFull || this.#read >= READ_MAX) break;
+      if (isFull || this.#recordsRead >= READ_MAX) break;
       const { content, row } = entries[0]!;
       const result = results.has(content) ? null : this.#selection.pick(this.#records(entries));
       if (result === null) continue;
@@ -142,7 +148,7 @@ class Search {
 
   *#records(entries: readonly Entry[]): Generator<memory.EngramRecord | null, void> {
     for (const { id } of entries) {
-      if (this.#read++ >= READ_MAX) return;
+      if (this.#recordsRead++ >= READ_MAX) return;
       yield this.#readIfTagged(id);
     }
   }

@@ -148,8 +148,8 @@ export class Embedder {
     }
   }
 
-  #shrink(failed: number): void {
-    this.#batchMax = Math.ceil(failed / 2);
+  #shrink(failedBatchSize: number): void {
+    this.#batchMax = Math.ceil(failedBatchSize / 2);
     this.#successes = 0;
   }
 
@@ -192,8 +192,9 @@ export class Embedder {
       bounded.abort(reason);
     };
     const onAbort = (): void => stop(signal.reason);
-    const late = (): void => stop(new EmbeddingError('timeout', `${this.options.provider.label} did not answer within ${ms} ms`));
-    const timer = setTimeout(late, ms);
+    const onTimeout = (): void =>
+      stop(new EmbeddingError('timeout', `${this.options.provider.label} did not answer within ${ms} ms`));
+    const timer = setTimeout(onTimeout, ms);
     signal.addEventListener('abort', onAbort);
     try {
       return await Promise.race([stopped.promise, work(bounded.signal)]);

@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import { cosine, fromBytes, toBytes, type Vector } from './vector.ts';
 import type { VectorFile } from './vector-file.ts';
 
-const STEP = 2048; // vectors that are compared before the event loop runs again
+const PAGE_VECTORS = 2048; // vectors that are compared before the event loop runs again
 
 export interface Hit {
   readonly id: string;
@@ -31,9 +31,9 @@ export async function nearest(
   const readable = JSON.stringify(scopes);
   let best: (readonly [id: string, distance: number])[] = [];
   for (let after = 0; ;) {
-    const step = `SELECT max(n) AS last FROM (SELECT n FROM main.vector WHERE n > ? ORDER BY n LIMIT ${STEP})`;
-    const last = file.all(step, after)[0]!['last'] as number | null;
-    if (last === null) return best.map(([id, away]) => ({ id, similarity: Math.min(1, 1 - away) }));
+    const pageEndSql = `SELECT max(n) AS last FROM (SELECT n FROM main.vector WHERE n > ? ORDER BY n LIMIT ${PAGE_VECTORS})`;
+    const last = file.all(pageEndSql, after)[0]!['last'] as number | null;
+    if (last === null) return best.map(([id, cosineDistance]) => ({ id, similarity: Math.min(1, 1 - cosineDistance) }));
     const rows = file.all(
       `SELECT id, ${distance} AS distance FROM ${file.plainTable(last)}
        WHERE n > ? AND n <= ? AND scope IN (SELECT value FROM json_each(?)) AND distance < ?`,

@@ -53,7 +53,7 @@ export class SemanticIndex implements Similar {
     this.#tracker = tracker;
     this.#closed = closed;
     this.#isBrief = isBrief;
-    this.#backfill = new Backfill(embedder, tracker, closed, (error) => this.#failed(error));
+    this.#backfill = new Backfill(embedder, tracker, closed, (error) => this.#handleFailure(error));
   }
 
   /** Starts embedding the pending chunks in the background. */
@@ -78,7 +78,7 @@ export class SemanticIndex implements Similar {
     } catch (error) {
       if (isTimeout(error)) this.#pause = { until: performance.now() + timeoutMs * PAUSE_TIMEOUTS, error };
       this.#backfill.expireVerification();
-      this.#failed(error);
+      this.#handleFailure(error);
       return keywordsOnly(error);
     }
   }
@@ -165,7 +165,7 @@ export class SemanticIndex implements Similar {
   }
 
   /** Handles a failure. It also emits a rate-limited warning, because callers such as `ctx.recall` do not see gaps. */
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     if (this.#closed.aborted) return;
     this.#tracker.recover(error);
     if (this.#isBrief || performance.now() - this.#warnedAt < WARNING_EVERY_MS) return;

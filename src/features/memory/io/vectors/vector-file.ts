@@ -102,7 +102,7 @@ export class VectorFile {
   }
 
   set position(value: string | null) {
-    this.#set('position', JSON.stringify(value));
+    this.#saveSetting('position', JSON.stringify(value));
   }
 
   /** The model that made the stored vectors: its name, and its vector for a fixed text (`probe`). */
@@ -116,8 +116,8 @@ export class VectorFile {
     this.transaction(() => {
       for (const table of this.#vectorTables) this.#run(`DELETE FROM ${table}`);
       this.#run(`UPDATE chunk SET state = ${PENDING}, vector = NULL WHERE state != ${PENDING}`);
-      this.#set('model', name);
-      this.#set('probe', toBytes(probe).toString('base64'));
+      this.#saveSetting('model', name);
+      this.#saveSetting('probe', toBytes(probe).toString('base64'));
     });
   }
 
@@ -270,7 +270,7 @@ export class VectorFile {
           }
         }
       }
-      this.#set('key-check', keys.seal(VECTOR_SEGMENT, '', ''));
+      this.#saveSetting('key-check', keys.seal(VECTOR_SEGMENT, '', ''));
     });
   }
 
@@ -290,7 +290,7 @@ export class VectorFile {
     return (this.all('SELECT value FROM setting WHERE name = ?', name)[0]?.['value'] ?? null) as string | null;
   }
 
-  #set(name: string, value: string): void {
+  #saveSetting(name: string, value: string): void {
     this.#run('INSERT OR REPLACE INTO setting VALUES (?, ?)', name, value);
   }
 

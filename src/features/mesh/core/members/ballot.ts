@@ -18,7 +18,7 @@ const STRAGGLER_MS = 250;
 const COLD_STRAGGLER_MS = 1_000;
 
 /** The caller's options for the vote, and when the request arrived (`askedAt`). */
-type Terms = NonNullable<BeginRecord['terms']>;
+type VoteOptions = NonNullable<BeginRecord['terms']>;
 
 export interface Forecast {
   /** The time from now until the last vote is predicted to reach the root. */
@@ -53,7 +53,7 @@ export class Ballot {
    * `run` identifies this attempt at the operation. `reachMs` is the time needed to store a decision and deliver it to the
    * slowest host.
    */
-  constructor(run: string, terms: Terms, payload: Plan['payload'], forecast: Forecast, reachMs: number, now: number) {
+  constructor(run: string, terms: VoteOptions, payload: Plan['payload'], forecast: Forecast, reachMs: number, now: number) {
     const { at = null, askedAt, timeoutMs, marginMs = MARGIN_MS } = terms;
     this.#approval = terms.approvedBy === undefined ? '' : `; approved by ${terms.approvedBy}`;
     this.#quorum = terms.quorum ?? QUORUM.readyMin;
@@ -74,33 +74,40 @@ export class Ballot {
   /** Returns the decision, or null to keep waiting. */
   verdict({ invited, prepared, pending }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
     const { at, votesBy } = this.plan;
-    const tally = `${prepared} of ${invited} members prepared`;
-    const needed = `the quorum is ${Number((this.#quorum * 100).toFixed(6))} %`;
+    const preparedText = `${prepared} of ${invited} members prepared`;
+    const quorumText = `the quorum is ${Number((this.#quorum * 100).toFixed(6))} %`;
     const abort = (reason: string, timedOut = false): DecisionRecord => ({ decision: 'abort', at, reason, timedOut });
     if (invited === 0) return abort('no active member matches');
     if (!this.#isQuorum(prepared + pending, invited))
-      return abort(`${invited - prepared - pending} of ${invited} members cannot commit, and ${needed}`);
+      return abort(`${invited - prepared - pending} of ${invited} members cannot commit, and ${quorumText}`);
     const isMet = this.#isQuorum(prepared, invited);
     // With a fixed T, commit between `decideFrom` and `decideBy`. A later decision would not reach every member before T.
     if (at !== null) {
       const decideBy = at - reachMs - this.#driftMs - Math.min(this.#marginMs, MARGIN_MS) / 2;
       if (now >= decideBy) {
-        const reason = `a decision needs ${Math.ceil(at - decideBy)} ms to reach every member before T; by then ${tally}`;
-        return abort(`${reason}, and ${needed}`, !isMet);
+        const reason = `a decision needs ${Math.ceil(at - decideBy)} ms to reach every member before T; by then ${preparedText}`;
+        return abort(`${reason}, and ${quorumText}`, !isMet);
       }
       const decideFrom = decideBy - this.#marginMs - DECIDE_AHEAD_MS;
       this.wakeAt = now < decideFrom ? decideFrom : decideBy;
-      return isMet && now >= decideFrom ? { decision: 'commit', at, reason: tally + this.#approval, timedOut: false } : null;
+      return isMet && now >= decideFrom
+        ? { decision: 'commit', at, reason: preparedText + this.#approval, timedOut: false }
+        : null;
     }
     // With an automatic T, wait for the quorum until the timeout, and then briefly for the remaining members.
     this.wakeAt = this.#timeoutAt;
-    if (!isMet) return now >= this.#timeoutAt ? abort(`${tally} within the time limit, and ${needed}`, true) : null;
+    if (!isMet) return now >= this.#timeoutAt ? abort(`${preparedText} within the time limit, and ${quorumText}`, true) : null;
     this.#metAt ??= now;
     const { isCold, leadMs } = this.#forecast;
     const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.#openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
     this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
     if (pending > 0 && now < this.wakeAt) return null;
-    return { decision: 'commit', at: Math.ceil(now + reachMs + this.#marginMs), reason: tally + this.#approval, timedOut: false };
+    return {
+      decision: 'commit',
+      at: Math.ceil(now + reachMs + this.#marginMs),
+      reason: preparedText + this.#approval,
+      timedOut: false,
+    };
   }
 
   #isQuorum(ready: number, invited: number): boolean {

@@ -41,7 +41,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   readonly #remote: RootConnection | undefined;
   #local: (RootConnection & { readonly root: Root }) | undefined;
   /** The root's last list of all sector sizes. It is passed to the next root, which then knows which sectors are missing. */
-  #sizes: SectorSizes = [];
+  #knownSectorSizes: SectorSizes = [];
   /** The sector size last reported to the current root, and when. */
   #census: { readonly members: number; readonly at: number } | undefined;
   /** Whether the node is stopping on purpose. It then reports no members, so that they do not count as lost. */
@@ -165,7 +165,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const [members, last] = [this.#isRetired ? 0 : this.#sector.roster.size, this.#census];
     if (!this.hasRootLink() || members === last?.members) return;
     if (last !== undefined && members > 0 && last.members > 0 && now < last.at + CENSUS_MS) return;
-    this.#remote!.uplink.send({ type: 'census', members, known: last === undefined ? this.#sizes : [] });
+    this.#remote!.uplink.send({ type: 'census', members, known: last === undefined ? this.#knownSectorSizes : [] });
     this.#census = { members, at: now };
   }
 
@@ -231,7 +231,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
           state: this.#runs.get(message.run)?.resume(uplink, now) ?? null,
         });
       case 'sizes':
-        this.#sizes = message.sizes;
+        this.#knownSectorSizes = message.sizes;
         return;
       case 'release':
         return this.#forget(message.run);
@@ -286,12 +286,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   #describe(member: Member, now: number): MemberInfo {
-    const down = this.#sector.hosts.links.get(member.host)!;
-    const up = this.#remote?.uplink.link;
-    const [host, root] = [down.clock(now), up?.clock(now)];
+    const hostLink = this.#sector.hosts.links.get(member.host)!;
+    const rootLink = this.#remote?.uplink.link;
+    const [host, root] = [hostLink.clock(now), rootLink?.clock(now)];
     const measured = member.measuredMs.filter((ms) => !Number.isNaN(ms));
     const prepareMs = measured.length === 0 ? null : Math.max(...measured);
-    const delayMs = down.delayMs + (up?.delayMs ?? 0);
+    const delayMs = hostLink.delayMs + (rootLink?.delayMs ?? 0);
     const impedanceMs = delayMs + (prepareMs ?? 0);
     return {
       name: member.name,

@@ -9,7 +9,7 @@ import type { ActRequest, MeshHealth, SectorCounts, SectorHealthReport } from '.
 
 /** How long members that vanished without leaving count against the mesh's health. */
 export const LOST_MS = 600_000;
-const CRITICAL = 3;
+const CRITICAL_PRIORITY = 3;
 
 export function meshHealth(sectors: readonly SectorCounts[]): Omit<MeshHealth, 'sectors' | 'conflicts'> {
   const members = sectors.reduce((sum, sector) => sum + sector.members, 0);
@@ -27,8 +27,8 @@ export function admissionRefusal(
   const { priority, approvedBy = null, members, labels = {} } = request;
   if (priority === undefined) return null;
   const { mode, breaker } = meshHealth(sectors);
-  if (breaker === 'open' && priority < CRITICAL)
-    return `the mesh's breaker is open: use priority ${CRITICAL}, or heal its sectors`;
+  if (breaker === 'open' && priority < CRITICAL_PRIORITY)
+    return `the mesh's breaker is open: use priority ${CRITICAL_PRIORITY}, or heal its sectors`;
   const isMeshWide = members === undefined && Object.keys(labels).length === 0;
   const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
   if (allowed.ok) return null;

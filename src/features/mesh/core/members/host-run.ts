@@ -196,8 +196,8 @@ export class HostRun {
   }
 
   #commit(effects: HostEffect[]): void {
-    const isQuiet = this.#prepared >= LARGE_BATCH_MIN && this.#commitTimeoutMs > 2 * QUIET_MS;
-    const [at, quietUntil] = [this.#until, isQuiet ? this.#until + QUIET_MS : -Infinity];
+    const delaysResults = this.#prepared >= LARGE_BATCH_MIN && this.#commitTimeoutMs > 2 * QUIET_MS;
+    const [at, quietUntil] = [this.#until, delaysResults ? this.#until + QUIET_MS : -Infinity];
     for (const batch of [this.#staged, this.#takeReady()]) {
       if (batch === null || batch.names.length === 0) continue;
       this.#commitBatches.push(batch);
@@ -234,22 +234,23 @@ export class HostRun {
   }
 
   /**
-   * Enters the `closing` phase, and withdraws every member that has not been told to commit. `wasAwaited` is true if time ran out
+   * Enters the `closing` phase, and withdraws every member that has not been told to commit. `blamesSlowMembers` is true if time ran out
    * waiting for members: a `prepare` that has run longer than expected then counts as the member's fault.
    */
-  #close(outcome: MemberOutcome, reason: string, wasAwaited: boolean, now: number): void {
+  #close(outcome: MemberOutcome, reason: string, blamesSlowMembers: boolean, now: number): void {
     this.#phase = 'closing';
     this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
     this.#queue.length = 0;
     if (this.#commitBatches.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
     this.#markCommitting();
     for (const member of this.#participants.values()) {
-      if (wasAwaited && member.phase === 'preparing' && now - member.startedAt > member.leadMs) member.result.fault = 'hung';
+      if (blamesSlowMembers && member.phase === 'preparing' && now - member.startedAt > member.leadMs)
+        member.result.fault = 'hung';
       if (!isUncommitted(member)) continue;
-      const isBusy = member.phase === 'preparing';
+      const wasPreparing = member.phase === 'preparing';
       this.#withdraw(member, outcome, reason);
       // Do not wait for this member's `abort`, which may be blocked by a `prepare` that never returns.
-      if (isBusy) this.#finish(member);
+      if (wasPreparing) this.#finish(member);
     }
   }
 

@@ -43,9 +43,9 @@ export class Link<Out> {
   readonly #timeoutMs: number;
   readonly #clock = new ClockBound();
   /** The recent round-trip times in milliseconds. */
-  readonly #trips: number[] = [];
+  readonly #roundTripsMs: number[] = [];
   /** Received messages that cannot be delivered yet, by sequence number. */
-  readonly #early = new Map<number, unknown>();
+  readonly #undelivered = new Map<number, unknown>();
   readonly #unacknowledged: Out[] = [];
   /** The number of sent messages that the peer has acknowledged. `#transmitted` counts those that were sent at least once. */
   #acknowledged = 0;
@@ -70,7 +70,7 @@ export class Link<Out> {
 
   /** Whether a round trip has been measured, so that the peer's clock is known. Messages are delivered only from then on. */
   get isReady(): boolean {
-    return this.#trips.length > 0;
+    return this.#roundTripsMs.length > 0;
   }
 
   get isLost(): boolean {
@@ -101,12 +101,12 @@ export class Link<Out> {
     }
     if (frame.seq !== undefined) {
       this.#owesAck = true;
-      if (frame.seq >= this.#received) this.#early.set(frame.seq, frame.message);
+      if (frame.seq >= this.#received) this.#undelivered.set(frame.seq, frame.message);
     }
     const messages: unknown[] = [];
-    while (this.isReady && this.#early.has(this.#received)) {
-      messages.push(this.#early.get(this.#received));
-      this.#early.delete(this.#received++);
+    while (this.isReady && this.#undelivered.has(this.#received)) {
+      messages.push(this.#undelivered.get(this.#received));
+      this.#undelivered.delete(this.#received++);
       this.#owesAck = true;
     }
     return messages;
@@ -121,7 +121,7 @@ export class Link<Out> {
     const frames: Frame[] = this.#pongs.map(([sent, received]) => ({ ...head, pong: [sent, received, now] }));
     this.#pongs = [];
     if (now >= this.#pingAt) {
-      const intervalMs = Math.min(this.#timeoutMs / 10, this.#trips.length < PINGS_KEPT ? PING_MS / 4 : PING_MS);
+      const intervalMs = Math.min(this.#timeoutMs / 10, this.#roundTripsMs.length < PINGS_KEPT ? PING_MS / 4 : PING_MS);
       this.#pingAt = now + intervalMs;
       this.#silentMs += intervalMs;
       frames.push({ ...head, ping: now });
@@ -159,9 +159,9 @@ export class Link<Out> {
     const padMs = driftMs(now - sent);
     const exchange = { sent: now - tripMs - padMs, received: answered, answered, returned: now + padMs };
     if (this.#clock.addExchange(exchange) === 'impossible') return;
-    if (this.#trips.push(tripMs) > PINGS_KEPT) this.#trips.shift();
-    if (this.#trips.length < QUICK_PINGS) this.#pingAt = -Infinity;
-    const sorted = this.#trips.toSorted((a, b) => a - b);
+    if (this.#roundTripsMs.push(tripMs) > PINGS_KEPT) this.#roundTripsMs.shift();
+    if (this.#roundTripsMs.length < QUICK_PINGS) this.#pingAt = -Infinity;
+    const sorted = this.#roundTripsMs.toSorted((a, b) => a - b);
     this.delayMs = sorted[(sorted.length - 1) >> 1]! / 2;
     // The slowest of the recent round trips is ignored as an outlier.
     this.slowDelayMs = sorted.at(sorted.length > QUICK_PINGS ? -2 : -1)! - sorted[0]! / 2;

@@ -25,7 +25,7 @@ const INVITE_MS = 5_000;
 const RESUME_MS = 15_000;
 const ROOT_CHANGED = 'the root changed before the decision';
 /** The request options that are stored as the begin record's `terms`, so that another root can decide the vote. */
-const TERMS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy'] as const;
+const VOTE_OPTION_KEYS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy'] as const;
 const STORE_RETRY_MS = 500;
 const STORE_ATTEMPTS = 20;
 const EXTRA_MS_MAX = 10_000;
@@ -126,8 +126,8 @@ export class RootOperation {
     } else if (this.#phase === 'reporting' && countReported(part) < part.invited) {
       Object.assign(part, { report: [], summary: undefined });
       const { outcomes, windowMs } = this.#begin!;
-      const how = { shiftMs: this.#shiftMs, summaryWindowMs: outcomes === 'exceptions' ? windowMs : undefined };
-      sectors.send(node, { type: 'decide', run, isOwn: run === this.#ownRun, ...how, ...this.#decision! });
+      const decisionOptions = { shiftMs: this.#shiftMs, summaryWindowMs: outcomes === 'exceptions' ? windowMs : undefined };
+      sectors.send(node, { type: 'decide', run, isOwn: run === this.#ownRun, ...decisionOptions, ...this.#decision! });
     }
   }
 
@@ -159,7 +159,7 @@ export class RootOperation {
     if (input.type === 'store-failed') {
       if (this.#write.attempts < STORE_ATTEMPTS) this.#until = now + STORE_RETRY_MS;
       // The result is valid even if it cannot be stored. The sectors keep their reports for a later attempt.
-      else if (written.result !== undefined) this.#answer(written.result);
+      else if (written.result !== undefined) this.#sendResult(written.result);
       else this.#fail('storage', `Operation ${this.#id} could not be stored: ${input.message}`);
       return;
     }
@@ -177,13 +177,13 @@ export class RootOperation {
     const { onlyNode } = this.#root;
     if (result !== undefined) {
       this.#release();
-      this.#answer(result);
+      this.#sendResult(result);
     } else if (onlyNode !== undefined && begin.sectors.some(({ node }) => node !== onlyNode))
       this.#fail('conflict', `Operation ${this.#id} includes other nodes, so only the root can finish it.`);
     else if (decision !== undefined) {
       this.#decision = decision;
       this.#enter('reporting');
-    // Abort if the begin record has no `terms` to vote by, or if an embedded root would have to take over the vote.
+      // Abort if the begin record has no `terms` to vote by, or if an embedded root would have to take over the vote.
     } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined))
       this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
     else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
@@ -201,9 +201,9 @@ export class RootOperation {
       const isAwaited = [...this.#resumed].some(([node, state]) => state === undefined && !this.#root.isGone(node, now));
       if (now >= this.#until || !isAwaited) this.#resume(now);
     } else if (this.#phase === 'inviting') {
-      if (now >= this.#until || !this.#awaits((part) => part.offer === undefined, now))
+      if (now >= this.#until || !this.#isWaitingForSector((part) => part.offer === undefined, now))
         this.#store({ begin: this.#buildBeginRecord() }, now);
-    } else if (!this.#awaits((part) => countReported(part) < part.invited, now)) {
+    } else if (!this.#isWaitingForSector((part) => countReported(part) < part.invited, now)) {
       this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
       this.#store({ result: buildActResult(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
     }
@@ -238,7 +238,7 @@ export class RootOperation {
     const unreachable = parts.filter(([, part]) => part.offer === undefined).map(([node]) => node);
     const terms = {
       askedAt,
-      ...Object.fromEntries(TERMS.flatMap((key) => (request[key] === undefined ? [] : [[key, request[key]]]))),
+      ...Object.fromEntries(VOTE_OPTION_KEYS.flatMap((key) => (request[key] === undefined ? [] : [[key, request[key]]]))),
     };
     this.#refusal = this.#checkAdmission(request, unreachable);
     return {
@@ -350,7 +350,7 @@ export class RootOperation {
     return this.#root.storeMs + downMs + this.#root.extraMs;
   }
 
-  #awaits(isMissing: (part: Part) => boolean, now: number): boolean {
+  #isWaitingForSector(isMissing: (part: Part) => boolean, now: number): boolean {
     return [...this.#parts].some(([node, part]) => isMissing(part) && !part.isForgotten && !this.#root.isGone(node, now));
   }
 
@@ -364,7 +364,7 @@ export class RootOperation {
   }
 
   /** Sends the result to the callers whose request matches the stored one. The other callers get a conflict error. */
-  #answer({ members, ...result }: ActResult): void {
+  #sendResult({ members, ...result }: ActResult): void {
     const { sectors } = this.#root;
     for (const [node, digest] of this.#callers) {
       if (digest !== this.#begin!.digest) continue;

@@ -75,7 +75,7 @@ export class Roster {
    */
   readonly #tripped = new Map<string, number>();
   /** The logarithm of the safety ratio of each `durationGroup`. It tracks the `TAU` quantile of log(measured / usual). */
-  readonly #spreads = new Map<string, { logRatio: number; samples: number }>();
+  readonly #safetyRatios = new Map<string, { logRatio: number; samples: number }>();
 
   constructor(node = 'local') {
     this.clusters = new Clusters(node);
@@ -139,9 +139,9 @@ export class Roster {
   heal(selection: MemberSelection): Member[] {
     const selected = this.select(selection);
     const { sector } = this.clusters;
-    const isWhole = selection.members?.includes(sector.name) ?? true;
-    if (isWhole) this.#lost.clear();
-    if (isWhole || (this.size > 0 && selected.length === this.size)) sector.reset();
+    const targetsWholeSector = selection.members?.includes(sector.name) ?? true;
+    if (targetsWholeSector) this.#lost.clear();
+    if (targetsWholeSector || (this.size > 0 && selected.length === this.size)) sector.reset();
     for (const { cluster } of selected) cluster.reset();
     const healed = selected.filter(isQuarantined);
     for (const member of healed) Object.assign(member, { faults: 0, quarantine: null });
@@ -193,10 +193,11 @@ export class Roster {
   }
 
   select({ action, members, labels = NO_LABELS }: MemberSelection): Member[] {
-    const wanted = Object.entries(labels);
-    return this.#named(members).filter(
+    const requiredLabels = Object.entries(labels);
+    return this.#resolveTargets(members).filter(
       (member) =>
-        (action === undefined || member.actions.includes(action)) && wanted.every(([key, value]) => member.labels[key] === value),
+        (action === undefined || member.actions.includes(action)) &&
+        requiredLabels.every(([key, value]) => member.labels[key] === value),
     );
   }
 
@@ -206,7 +207,7 @@ export class Roster {
       const measuredMs = member.measuredMs[member.actions.indexOf(action)]!;
       const usualMs = Number.isNaN(measuredMs) ? member.declaredMs : measuredMs;
       if (usualMs === undefined) return null;
-      const spread = this.#spreads.get(durationGroup(action, usualMs));
+      const spread = this.#safetyRatios.get(durationGroup(action, usualMs));
       const ratio = spread === undefined ? PRIOR_RATIO : naturalExp(spread.logRatio);
       return Math.ceil((usualMs + NOISE_MS) * ratio - NOISE_MS);
     });
@@ -242,7 +243,7 @@ export class Roster {
   }
 
   /** Resolves the names of members, clusters and sectors to members. */
-  #named(targets: readonly string[] | undefined): Member[] {
+  #resolveTargets(targets: readonly string[] | undefined): Member[] {
     const names = new Set(targets);
     if (targets === undefined || names.has(this.clusters.sector.name)) return [...this.#members.values()];
     if (!targets.some((name) => name.startsWith('cluster/'))) return [...names].flatMap((name) => this.#members.get(name) ?? []);
@@ -254,8 +255,8 @@ export class Roster {
     if (Number.isNaN(usualMs)) return sampleMs;
     const group = durationGroup(action, usualMs);
     const residual = naturalLog((sampleMs + NOISE_MS) / (usualMs + NOISE_MS));
-    const spread = this.#spreads.get(group) ?? { logRatio: naturalLog(PRIOR_RATIO), samples: 0 };
-    this.#spreads.set(group, spread);
+    const spread = this.#safetyRatios.get(group) ?? { logRatio: naturalLog(PRIOR_RATIO), samples: 0 };
+    this.#safetyRatios.set(group, spread);
     const step = Math.max(0.02, 1 / (10 + spread.samples++ / 10));
     spread.logRatio = Math.max(0, clampLog(spread.logRatio + quantileStep(TAU, residual <= spread.logRatio, step), 3));
     // Starting late costs more than starting early, so the estimate adapts faster to a slow sample.

@@ -104,12 +104,14 @@ export class SectorRun {
       }
     }
     const { name: sectorName, members, active, breaker } = sector.roster.health(now);
-    const asked = new Set(selection.members);
-    const present = new Set(asked.size === 0 ? [] : invited.flatMap(({ name, cluster }) => [name, cluster.name, sectorName]));
-    const found = [...asked].filter((name) => present.has(name));
+    const requestedNames = new Set(selection.members);
+    const present = new Set(
+      requestedNames.size === 0 ? [] : invited.flatMap(({ name, cluster }) => [name, cluster.name, sectorName]),
+    );
+    const found = [...requestedNames].filter((name) => present.has(name));
     // `quarantined` counts the matching members that a quarantine or a breaker kept out. Those requested by name are left out of
     // it, because the root counts them as invited and missed.
-    const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !asked.has(name)).length;
+    const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !requestedNames.has(name)).length;
     const quarantined = countUnnamed(matching) - countUnnamed(invited);
     const health = { members, active, breaker };
     this.offer = { type: 'offer', run, invited: invited.length, quarantined, found, isCold, leadMs, downMs, health };
@@ -133,7 +135,7 @@ export class SectorRun {
     const at = plan.at === null ? null : plan.at - clock.offsetMs;
     const common = { type: 'prepare', run, id: this.id, action: this.#action, payload, at, expiresAt, commitTimeoutMs } as const;
     this.forgetAt = expiresAt + RETENTION_MS;
-    for (const [host, group] of this.#incomplete()) {
+    for (const [host, group] of this.#incompleteGroups()) {
       const link = this.#sector.hosts.links.get(host)!;
       link.send({
         ...common,
@@ -152,8 +154,8 @@ export class SectorRun {
     const plan = this.#plan;
     if (plan === undefined) {
       const isAbort = decision.decision === 'abort';
-      for (const [, group] of this.#incomplete())
-        this.#fill(group, isAbort ? 'aborted' : 'missed', isAbort ? reason : 'its node did not receive the plan');
+      for (const [, group] of this.#incompleteGroups())
+        this.#fillMissingResults(group, isAbort ? 'aborted' : 'missed', isAbort ? reason : 'its node did not receive the plan');
       return;
     }
     const clock = this.#decisionClock(from, decision, now);
@@ -163,7 +165,7 @@ export class SectorRun {
     this.#giveUpAt = (mayCommit ? Math.max(now, at ?? now) + plan.commitTimeoutMs : now) + REPORT_GRACE_MS;
     this.forgetAt = this.#giveUpAt + RETENTION_MS;
     const message = { type: 'decide', run: this.offer.run, decision: decision.decision, at, boundMs, reason, timedOut } as const;
-    for (const [host, group] of this.#incomplete()) {
+    for (const [host, group] of this.#incompleteGroups()) {
       group.mayCommit = mayCommit;
       this.#sector.hosts.send(host, message);
     }
@@ -194,8 +196,8 @@ export class SectorRun {
   loseHost(host: string): void {
     const group = this.#groups.get(host);
     if (group === undefined) return;
-    if (group.mayCommit) this.#fill(group, 'unknown', 'its process did not report');
-    else this.#fill(group, 'missed', 'its process was disconnected');
+    if (group.mayCommit) this.#fillMissingResults(group, 'unknown', 'its process did not report');
+    else this.#fillMissingResults(group, 'missed', 'its process was disconnected');
     this.#hasNewVotes = true;
   }
 
@@ -222,7 +224,7 @@ export class SectorRun {
       this.#votedAt = now;
     }
     this.#hasNewVotes = false;
-    if (this.#reportTo.size === 0 || this.#incomplete().length > 0) return;
+    if (this.#reportTo.size === 0 || this.#incompleteGroups().length > 0) return;
     if (this.#calls.length > 0) this.#sector.store.touch();
     const names = this.#sector.roster.clusters.record(this.#calls.splice(0), now);
     if (names.length > 0) this.#sector.emit({ type: 'tripped', names });
@@ -251,12 +253,12 @@ export class SectorRun {
    * Otherwise `shiftMs`, if known, is the first root's clock minus the sender's.
    */
   #decisionClock(from: RootLink, { isOwn, shiftMs }: Decide, now: number): ClockEstimate & { readonly at: number } {
-    const [live, origin] = [from.link.clock(now), this.#origin];
-    if (isOwn) return { ...live, at: now };
+    const [current, origin] = [from.link.clock(now), this.#origin];
+    if (isOwn) return { ...current, at: now };
     if (shiftMs === undefined) return origin;
     // Derive the offset from the current root's clock. All sectors then agree on T, however far they have drifted since the first
     // root was lost.
-    const offsetMs = live.offsetMs + shiftMs;
+    const offsetMs = current.offsetMs + shiftMs;
     return { offsetMs, boundMs: origin.boundMs + Math.abs(offsetMs - origin.offsetMs), at: origin.at };
   }
 
@@ -280,18 +282,18 @@ export class SectorRun {
 
   #report(link: RootLink, { run, reason, summaryWindowMs: windowMs }: Decide): void {
     const results = [...this.#groups.values()].flatMap((group) => group.results);
-    const [listed, counted]: [MemberResult[], MemberResult[]] = [[], []];
-    for (const one of results) (windowMs === undefined || isException(one, windowMs, reason) ? listed : counted).push(one);
+    const [listed, summarized]: [MemberResult[], MemberResult[]] = [[], []];
+    for (const one of results) (windowMs === undefined || isException(one, windowMs, reason) ? listed : summarized).push(one);
     for (const members of chunks(listed)) link.send({ type: 'report', run, members, decisionLateMs: this.#decisionLateMs });
-    if (counted.length > 0) link.send({ type: 'summary', run, counts: countOutcomes(counted, windowMs!) });
+    if (summarized.length > 0) link.send({ type: 'summary', run, counts: countOutcomes(summarized, windowMs!) });
   }
 
-  #incomplete(): [string, Group][] {
+  #incompleteGroups(): [string, Group][] {
     return [...this.#groups].filter(([, group]) => group.results.length < group.members.length);
   }
 
   /** Gives this outcome to each member of the group that has no result yet. */
-  #fill(group: Group, outcome: MemberResult['outcome'], reason: string): void {
+  #fillMissingResults(group: Group, outcome: MemberResult['outcome'], reason: string): void {
     for (const { name } of group.members.slice(group.results.length))
       group.results.push({ name, node: this.#sector.node, outcome, reason });
   }

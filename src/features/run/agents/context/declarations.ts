@@ -83,8 +83,8 @@ export function hasDeclarations(path: string): boolean {
 export function findDeclarations(path: string, text: string): Declaration[] {
   const language = LANGUAGES.find(({ files }) => files.test(path));
   if (language === undefined) return [];
-  const isScript = language === LANGUAGES[0];
-  const top = isScript && !/^\uFEFF?export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
+  const isJavaScript = language === LANGUAGES[0];
+  const top = isJavaScript && !/^\uFEFF?export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
   const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
   const found: Declaration[] = [];
   // In JavaScript, a call inside a function looks like a method, so methods count only at the first indentation level of a type.
@@ -96,7 +96,7 @@ export function findDeclarations(path: string, text: string): Declaration[] {
     const indent = /^\s*/.exec(line)![0];
     if (indent === '') [isInType, memberIndent] = [name !== undefined && OPENS_TYPE.test(line), null];
     else memberIndent ??= indent;
-    const member = isScript && !(isInType && indent === memberIndent) ? undefined : language.member?.exec(line)?.[1];
+    const member = isJavaScript && !(isInType && indent === memberIndent) ? undefined : language.member?.exec(line)?.[1];
     const declared = name ?? member;
     if (declared === undefined || KEYWORD.test(declared)) continue;
     found.push({
@@ -109,10 +109,10 @@ export function findDeclarations(path: string, text: string): Declaration[] {
 }
 
 /**
- * Returns the signature at line `at`. It ends at the first character outside brackets that occurs in `ends`. Comments are removed
+ * Returns the signature at line `at`. It ends at the first character outside brackets that occurs in `terminators`. Comments are removed
  * and strings are elided, except for a short word, which may be a literal type.
  */
-function signatureAt(lines: readonly string[], at: number, ends: string): string {
+function signatureAt(lines: readonly string[], at: number, terminators: string): string {
   const text = lines
     .slice(at, at + SIGNATURE_LINES_MAX)
     .map((line) => line.slice(0, LINE_CHARS_MAX))
@@ -123,11 +123,11 @@ function signatureAt(lines: readonly string[], at: number, ends: string): string
     .replaceAll(/\/\*[^]*?\*\/|(?:^|\s)(?:\/\/|# ).*/g, '');
   // In `const f = (a) => ...` the parameters follow the first `=`, so that `=` does not end the signature.
   const isFunctionValue = /^[^(=\n]*= ?(?:async )?(?:function\b|\([^()]*\)(?:: [^=\n]+)? ?=>)/.test(text);
-  let [depth, end, skips] = [0, 0, isFunctionValue ? 1 : 0];
+  let [depth, end, equalsToSkip] = [0, 0, isFunctionValue ? 1 : 0];
   for (; end < text.length; end++) {
     const char = text[end]!;
-    if (depth === 0 && char === '=' && skips-- > 0) continue;
-    if (depth === 0 && ends.includes(char)) break;
+    if (depth === 0 && char === '=' && equalsToSkip-- > 0) continue;
+    if (depth === 0 && terminators.includes(char)) break;
     if ('([{'.includes(char) || (char === '<' && /\w/.test(text[end - 1] ?? '') && text.includes('>', end))) depth += 1;
     else if (')]}'.includes(char) || (char === '>' && !'=-'.includes(text[end - 1]!))) depth = Math.max(0, depth - 1);
   }

@@ -34,34 +34,35 @@ export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['wo
 
 /**
  * Summarizes one change. Files with changed declarations come first. Files and signatures beyond the size limits are only
- * counted. If `onlyOutline` is set, a modified file whose declarations are unchanged is left out.
+ * counted. If `skipSameDeclarations` is set, a modified file whose declarations are unchanged is left out.
  */
 export async function describeChange(
   objects: GitObjects,
   all: readonly FileVersions[],
-  onlyOutline = false,
+  skipSameDeclarations = false,
 ): Promise<work.LandedChange> {
   const sources = all.filter(({ path }) => hasDeclarations(path)).slice(0, SOURCES_MAX);
   const texts = await objects.texts(sources.flatMap(({ before, after }) => [before ?? [], after ?? []].flat()));
-  const found = new Map<string, work.ChangedSignature[]>();
+  const signaturesByPath = new Map<string, work.ChangedSignature[]>();
   for (const { path, before, after } of sources) {
     const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
-    if (was !== undefined && now !== undefined) found.set(path, changedSignatures(path, was, now));
+    if (was !== undefined && now !== undefined) signaturesByPath.set(path, changedSignatures(path, was, now));
     // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
-  const isSame = ({ path, status }: FileVersions): boolean =>
-    status === 'modified' && (!hasDeclarations(path) || found.get(path)?.length === 0);
-  const rank = (file: FileVersions): number => ((found.get(file.path)?.length ?? 0) > 0 ? 0 : isSame(file) ? 2 : 1);
-  const ordered = all.filter((file) => !onlyOutline || !isSame(file)).toSorted((a, b) => rank(a) - rank(b));
+  const hasSameDeclarations = ({ path, status }: FileVersions): boolean =>
+    status === 'modified' && (!hasDeclarations(path) || signaturesByPath.get(path)?.length === 0);
+  const rank = (file: FileVersions): number =>
+    (signaturesByPath.get(file.path)?.length ?? 0) > 0 ? 0 : hasSameDeclarations(file) ? 2 : 1;
+  const ordered = all.filter((file) => !skipSameDeclarations || !hasSameDeclarations(file)).toSorted((a, b) => rank(a) - rank(b));
   const files = takeWithinChars(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
-  const listed = files.flatMap(({ path }) => found.get(path) ?? []);
+  const listed = files.flatMap(({ path }) => signaturesByPath.get(path) ?? []);
   const signatures = takeWithinChars(SIGNATURES_CHARS_MAX, listed, ({ path, signature }) => path.length + signature.length);
   return {
     files: files.map(({ path, status }) => ({ path, status })),
     filesOmitted: ordered.length - files.length,
     signatures,
-    signaturesOmitted: [...found.values()].flat().length - signatures.length,
+    signaturesOmitted: [...signaturesByPath.values()].flat().length - signatures.length,
   };
 }
 

@@ -37,9 +37,9 @@ export async function learnPending(
       if (action === 'learn') {
         // Look for an entry with the same text first. The file name is passed to `learn` as an idempotency key, but such a key
         // expires after a day, and a crashed run may be reopened later than that.
-        const same = await memory.recall({ text, scopes: ['universal'], archived: true }, author).catch(() => null);
+        const recalled = await memory.recall({ text, scopes: ['universal'], archived: true }, author).catch(() => null);
         const id =
-          same?.found.find((one) => one.text === text)?.id ??
+          recalled?.found.find((one) => one.text === text)?.id ??
           (await memory.learn({ text, scope: 'universal', tags: [kind] }, author, basename(path, '.json')));
         noteUse(places, run, [id]);
         onLearned({ id, task, author, text });

@@ -58,33 +58,34 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
  * `unread` is the number of source files whose symbols are unknown because they were not read.
  */
 export function mapText(files: readonly MappedFile[], chars: number, unread = 0): string {
-  const all = files.length;
+  const fileCount = files.length;
   // Renders the names of the first `named` files, and the symbols of the first `described` files.
   const render = (named: number, described: number): string => {
-    const lacking = unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
-    const left = [
-      ...(named < all ? [`${all - named} of ${all} files`] : []),
-      ...(lacking > 0 ? [`the symbols of ${lacking} ${lacking === 1 ? 'file' : 'files'}`] : []),
+    const withoutSymbols = unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
+    const omissions = [
+      ...(named < fileCount ? [`${fileCount - named} of ${fileCount} files`] : []),
+      ...(withoutSymbols > 0 ? [`the symbols of ${withoutSymbols} ${withoutSymbols === 1 ? 'file' : 'files'}`] : []),
     ];
-    const note = left.length === 0 ? '' : ` It is abridged: it omits ${left.join(' and ')}. Use list and search for those.`;
+    const note =
+      omissions.length === 0 ? '' : ` It is abridged: it omits ${omissions.join(' and ')}. Use list and search for those.`;
     const shown = files.slice(0, named).map((file, i) => (i < described ? file : { ...file, symbols: [] }));
-    return [`${HEADING}${note}`, ...directoryLines(shown), ...(named < all ? [outline] : [])].join('\n');
+    return [`${HEADING}${note}`, ...directoryLines(shown), ...(named < fileCount ? [outline] : [])].join('\n');
   };
   const outline = directoryOutline(files, chars / 5);
-  if (all === 0) return '';
+  if (fileCount === 0) return '';
   // Prefer listing every file name to showing more symbols, as long as a third of the map remains for symbols.
-  const mayFit = all <= chars / 3;
-  if (mayFit && render(all, all).length <= chars) return render(all, all);
-  const hasAllNames = mayFit && render(all, 0).length <= (2 * chars) / 3;
-  const withFirst = (count: number): string => render(hasAllNames ? all : count, count);
-  let [low, high] = [0, Math.min(all, chars)];
+  const mayFit = fileCount <= chars / 3;
+  if (mayFit && render(fileCount, fileCount).length <= chars) return render(fileCount, fileCount);
+  const hasAllNames = mayFit && render(fileCount, 0).length <= (2 * chars) / 3;
+  const renderWithSymbolsOf = (count: number): string => render(hasAllNames ? fileCount : count, count);
+  let [low, high] = [0, Math.min(fileCount, chars)];
   // Binary search for the largest number of files whose symbols fit.
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
-    if (withFirst(middle).length <= chars) low = middle;
+    if (renderWithSymbolsOf(middle).length <= chars) low = middle;
     else high = middle - 1;
   }
-  return withFirst(low).length <= chars ? withFirst(low) : '';
+  return renderWithSymbolsOf(low).length <= chars ? renderWithSymbolsOf(low) : '';
 }
 
 function directoryLines(files: readonly MappedFile[]): string[] {

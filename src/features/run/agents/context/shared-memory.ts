@@ -47,12 +47,12 @@ export class SharedMemory {
   readonly #repositoryMemory: ReturnType<typeof repositoryMemory>;
   readonly #isOff = process.env['SKEIN_AGENT_MEMORY'] === 'off';
   readonly #remembered = new Map<string, RememberedMemory>();
-  readonly #notes = new Map<string, string>();
-  readonly #used = new Set<string>();
+  readonly #errorNotes = new Map<string, string>();
+  readonly #usedIds = new Set<string>();
   #learning: Promise<unknown> = Promise.resolve();
   #proposing: Promise<ControlAnswer> = Promise.resolve({ ok: true });
-  #leftovers: Promise<void> | null = null;
-  #landed = -1;
+  #otherRunsLearning: Promise<void> | null = null;
+  #landedCount = -1;
 
   constructor(options: SharedMemoryOptions) {
     this.#options = options;
@@ -69,15 +69,15 @@ export class SharedMemory {
     if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
     try {
       if (verb === 'match')
-        return { ok: true, found: (await this.#tolerate('tasks started without memories', this.#match(payload))) ?? [] };
+        return { ok: true, found: (await this.#tolerate('tasks started without memories', this.#recallForTask(payload))) ?? [] };
       if (verb === 'unreachable') {
-        this.#notes.set(verb, `memory: agents could not recall or propose: ${String(text)}`);
+        this.#errorNotes.set(verb, `memory: agents could not recall or propose: ${String(text)}`);
         return { ok: true };
       }
       if (verb === 'propose')
         return await (this.#proposing = this.#proposing.catch(() => {}).then(() => this.#propose(payload, text)));
-      const asked = checkedText('question', question, QUESTION_CHARS_MAX);
-      const found = await withTimeout(this.#recall(payload, asked, ANSWER_LIMITS));
+      const checkedQuestion = checkedText('question', question, QUESTION_CHARS_MAX);
+      const found = await withTimeout(this.#recall(payload, checkedQuestion, ANSWER_LIMITS));
       return { ok: true, found, text: memoriesText(found) || 'No memory matches.' };
     } catch (error) {
       return { ok: false, detail: errorMessage(error).toWellFormed() };
@@ -92,7 +92,7 @@ export class SharedMemory {
     const task = this.#options.view()?.tasks.find(({ spec }) => spec.id === id);
     const held = task?.state === 'held' ? task.attempts.at(-1) : undefined;
     if (decision === 'reject' && held?.change === change)
-      await this.#keepReason('rejection', task!.spec, held.fence, by.replace(/ <.*/s, ''), comment);
+      await this.#saveReviewReason('rejection', task!.spec, held.fence, by.replace(/ <.*/s, ''), comment);
   }
 
   /** Wraps the reviewer agent's activity, so that its reason for objecting to a change is stored. */
@@ -100,15 +100,15 @@ export class SharedMemory {
     return async (payload, io) => {
       const result = await review(payload, io);
       const reason = reviewerObjection(result);
-      if (reason !== null) await this.#keepReason('objection', payload.task, payload.fence, payload.agent.name, reason);
+      if (reason !== null) await this.#saveReviewReason('objection', payload.task, payload.fence, payload.agent.name, reason);
       void this.learn();
       return result;
     };
   }
 
   onChange({ run }: RunView): void {
-    if (run.landed !== this.#landed) void this.learn();
-    this.#landed = run.landed;
+    if (run.landed !== this.#landedCount) void this.learn();
+    this.#landedCount = run.landed;
   }
 
   /** Stores the pending entries whose attempts have been decided. Never rejects. */
@@ -121,24 +121,24 @@ export class SharedMemory {
     const what = 'not stored yet, and tried again later';
     const learning = this.#learning.then(() => learnPending(places, run, supplied ?? this.#repositoryMemory, view, onLearned));
     this.#learning = learning.catch(() => {});
-    if ((await this.#tolerate(what, learning)) !== null) this.#notes.delete(what);
+    if ((await this.#tolerate(what, learning)) !== null) this.#errorNotes.delete(what);
   }
 
   async close(): Promise<void> {
     await this.learn();
-    await withTimeout(Promise.allSettled([this.#leftovers, this.#repositoryMemory.close()])).catch(() => {});
+    await withTimeout(Promise.allSettled([this.#otherRunsLearning, this.#repositoryMemory.close()])).catch(() => {});
   }
 
   /** Returns the view with the entries that this session stored, and notes on any errors. */
   addTo(view: RunView): RunView {
-    const memory = { remembered: [...this.#remembered.values()], notes: [...this.#notes.values()] };
+    const memory = { remembered: [...this.#remembered.values()], notes: [...this.#errorNotes.values()] };
     return memory.remembered.length + memory.notes.length === 0 ? view : { ...view, memory };
   }
 
   /**
    * Returns the entries that match an attempt's task. Pending entries are processed first, so that they can be among the results.
    */
-  async #match(payload: work.AgentPayload): Promise<MemoryNote[]> {
+  async #recallForTask(payload: work.AgentPayload): Promise<MemoryNote[]> {
     const { places, repository, run, view } = this.#options;
     const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
     const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
@@ -148,7 +148,7 @@ export class SharedMemory {
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
       for (const { kind, task: id, fence, path } of readPending(places, run))
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
-    await Promise.all([this.learn(), (this.#leftovers ??= learnLeftovers(repository, run))]);
+    await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
     return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), PROMPT_LIMITS);
   }
@@ -162,19 +162,19 @@ export class SharedMemory {
     );
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
-    let left = bounds.all;
-    const notes = found.flatMap(({ id, text: whole, author, from = author, at }): MemoryNote[] => {
-      const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(whole)];
+    let charsLeft = bounds.all;
+    const notes = found.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
+      const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(fullText)];
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
       // Skip an entry that does not fit. Also hide the proposals of coding agents from the reviewer: nobody reviews them, so they
       // must not influence the review of later changes.
-      if (shown.length > left || (role === 'reviewer' && name.startsWith('coding/'))) return [];
-      left -= shown.length;
+      if (shown.length > charsLeft || (role === 'reviewer' && name.startsWith('coding/'))) return [];
+      charsLeft -= shown.length;
       return [{ id, text: shown, author: name, date: new Date(Math.min(at, Date.now())).toISOString().slice(0, 10) }];
     });
-    const fresh = notes.flatMap(({ id }) => (this.#used.has(id) ? [] : id));
-    noteUse(places, run, fresh);
-    for (const id of fresh) this.#used.add(id);
+    const newIds = notes.flatMap(({ id }) => (this.#usedIds.has(id) ? [] : id));
+    noteUse(places, run, newIds);
+    for (const id of newIds) this.#usedIds.add(id);
     return notes;
   }
 
@@ -197,7 +197,7 @@ export class SharedMemory {
     return { ok: true, text: 'Proposed. It is remembered if your change lands.' };
   }
 
-  async #keepReason(
+  async #saveReviewReason(
     kind: 'rejection' | 'objection',
     task: work.TaskSpec,
     fence: number,
@@ -216,7 +216,7 @@ export class SharedMemory {
   /** Awaits an operation with a timeout. If it fails, records a note and returns null. */
   #tolerate<T>(consequence: string, operation: Promise<T>): Promise<T | null> {
     return withTimeout(operation).catch((error: unknown) => {
-      this.#notes.set(consequence, `memory: ${consequence}: ${errorMessage(error)}`);
+      this.#errorNotes.set(consequence, `memory: ${consequence}: ${errorMessage(error)}`);
       return null;
     });
   }
@@ -243,7 +243,7 @@ function checkedText(name: string, value: unknown, max: number): string {
 }
 
 function withTimeout<T>(operation: Promise<T>): Promise<T> {
-  const { promise: late, reject } = Promise.withResolvers<never>();
+  const { promise: timeout, reject } = Promise.withResolvers<never>();
   const timer = setTimeout(() => reject(new Error(`the memory did not answer within ${TIMEOUT_MS / 1000} s`)), TIMEOUT_MS);
-  return Promise.race([operation, late]).finally(() => clearTimeout(timer));
+  return Promise.race([operation, timeout]).finally(() => clearTimeout(timer));
 }

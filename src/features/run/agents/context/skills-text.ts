@@ -17,15 +17,15 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
   if (skills.length === 0) return '';
   const texts = await objects.texts(skills.map(({ blob }) => blob!));
   const parts: string[] = [];
-  let [whole, chars] = [0, 0];
+  let [fullTextChars, totalChars] = [0, 0];
   for (const { path, blob } of skills) {
     const text = texts.get(blob!)?.replaceAll('\r\n', '\n').trim();
-    const fits = text !== undefined && whole + text.length <= WHOLE_CHARS_MAX;
+    const fits = text !== undefined && fullTextChars + text.length <= WHOLE_CHARS_MAX;
     const part = fits
       ? `Skill ${quotedPath(path)}:\n${text}`
       : `Skill ${quotedPath(path)} (read the file when it applies): ${skillDescription(text ?? '')}`;
-    if (fits) whole += text.length;
-    if ((chars += part.length) > SKILLS_CHARS_MAX) break;
+    if (fits) fullTextChars += text.length;
+    if ((totalChars += part.length) > SKILLS_CHARS_MAX) break;
     parts.push(part);
   }
   const more = skills.length > parts.length ? [`[${skills.length - parts.length} more skills omitted]`] : [];

@@ -32,10 +32,10 @@ export function hasReply({ messages = [] }: work.TaskRecord, id: string): boolea
   return messages.some((message) => message.id === id);
 }
 
-/** Returns why the task cannot accept this reply, or null if it can. `count` is the number of tasks in the run. */
+/** Returns why the task cannot accept this reply, or null if it can. `taskCount` is the number of tasks in the run. */
 export function replyRejectionReason(
   { spec: { agents, run } }: work.RunRecord,
-  count: number,
+  taskCount: number,
   task: work.TaskRecord,
   { text, edit, merge }: Pick<work.Reply, 'text' | 'edit' | 'merge'>,
 ): string | null {
@@ -48,7 +48,7 @@ export function replyRejectionReason(
   if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
   if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
-  if ((state === 'landed' || state === 'landing') && count >= TASKS_MAX)
+  if ((state === 'landed' || state === 'landing') && taskCount >= TASKS_MAX)
     return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
   if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX)
     return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
@@ -75,9 +75,9 @@ export function hasPendingInput(task: work.TaskRecord): boolean {
 
 /** Appends a message, and empties the texts of the oldest ones so that the rest fit in `KEPT_CHARS_MAX`. */
 export function withMessage(task: work.TaskRecord, message: work.TaskMessage): work.TaskRecord {
-  let left = KEPT_CHARS_MAX;
+  let charsLeft = KEPT_CHARS_MAX;
   const newestFirst = [message, ...(task.messages ?? []).toReversed()];
-  const kept = newestFirst.map((one) => ((left -= one.text.length) >= 0 ? one : { ...one, text: '' }));
+  const kept = newestFirst.map((one) => ((charsLeft -= one.text.length) >= 0 ? one : { ...one, text: '' }));
   return { ...task, messages: kept.toReversed() };
 }
 
@@ -108,15 +108,19 @@ export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: w
 /** Returns the part of the agent's prompt that describes the conversation and any pending merge, or null if there is neither. */
 export function conversationText(task: work.TaskRecord): string | null {
   const { messages = [], follows } = task;
-  const merging = mergeText(task);
+  const mergeInstructions = mergeText(task);
   const parts = messages.flatMap(({ from, by, text }) =>
     text === '' ? [] : [`${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${text}`],
   );
-  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return merging;
-  const landed =
-    merging !== null ? `${merging}\n\n` : follows === undefined ? '' : 'The task itself is done, and its change is committed. ';
+  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return mergeInstructions;
+  const introduction =
+    mergeInstructions !== null
+      ? `${mergeInstructions}\n\n`
+      : follows === undefined
+        ? ''
+        : 'The task itself is done, and its change is committed. ';
   return [
-    `${landed}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
+    `${introduction}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
     ...parts,
   ].join('\n\n');
 }

@@ -85,11 +85,11 @@ export function rivalsToRetry(
 ): readonly string[] {
   const round = currentRound(agents, task);
   return taskRivals(agents, task.spec).filter((name) => {
-    const own = rivalAttempts(task, round, name);
-    const last = own.at(-1);
+    const attemptsOfRival = rivalAttempts(task, round, name);
+    const last = attemptsOfRival.at(-1);
     if (last?.outcome === 'conflict') return task.conflicts < conflictsMax;
     if (last === undefined || !hasFailed(last)) return false;
-    return own.filter(hasFailed).length < Math.min(RIVAL_FAILURES_MAX, attemptsMax);
+    return attemptsOfRival.filter(hasFailed).length < Math.min(RIVAL_FAILURES_MAX, attemptsMax);
   });
 }
 
@@ -108,15 +108,15 @@ export function followUp(
   winner: work.AttemptRecord,
   isIdTaken: (id: string) => boolean,
 ): work.TaskSpec | null {
-  const done = new Set(winner.vet?.closed);
+  const closedByWinner = new Set(winner.vet?.closed);
   const rivals = task.attempts
     .filter(({ outcome, fence }) => outcome === 'candidate' && fence !== winner.fence)
-    .filter(({ vet }) => vet!.closed.some((item) => !done.has(item)))
+    .filter(({ vet }) => vet!.closed.some((item) => !closedByWinner.has(item)))
     .map(({ agent }) => agent);
   if (rivals.length === 0) return null;
   const { spec } = task;
-  const [, root, nth] = /^(.*?)(?:\.(\d{1,4}))?$/s.exec(spec.id)!;
-  let n = Number(nth ?? 1) + 1;
+  const [, root, suffix] = /^(.*?)(?:\.(\d{1,4}))?$/s.exec(spec.id)!;
+  let n = Number(suffix ?? 1) + 1;
   while (isIdTaken(`${root}.${n}`)) n += 1;
   return { ...spec, id: `${root}.${n}`, needs: [spec.id], rivals: [...new Set(rivals)], agent: null, given: false };
 }
@@ -137,8 +137,8 @@ export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
     // Interrupted attempts have no failure text, so they must not displace the failures that the next attempt needs.
     const failure = i >= keepFailuresFrom ? attempt.failure : '';
-    const brief = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
-    return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...brief };
+    const clearedFields = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
+    return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...clearedFields };
   });
 }
 

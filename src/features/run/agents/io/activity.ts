@@ -35,27 +35,27 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
   return async (payload, io) => {
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
     const temp = shortTemp(payload.workspace);
-    const clear = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
-    await clear(); // remove leftovers of a crashed attempt
+    const removeTempDirectories = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
+    await removeTempDirectories(); // remove leftovers of a crashed attempt
     mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
     // Without the full sandbox, the agent could modify the user's own repository. Any such changes are reported in `touched`.
-    const changes = payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
-    const { memory: ask } = dependencies;
+    const listRepositoryChanges = payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
+    const { memory: askMemory } = dependencies;
     let memory = NO_MEMORY;
     try {
       // Recorded agents, which only apply a stored patch, and a goal's own programs (those with `only` set) read no prompt, so
       // they get no memories.
-      if (ask !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
-        memory = await openMemoryAccess((request) => ask(payload, request), scratch, temp, io.signal);
+      if (askMemory !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
+        memory = await openMemoryAccess((request) => askMemory(payload, request), scratch, temp, io.signal);
       const result =
         payload.agent.kind === 'recorded'
           ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
           : await runAgent(payload, io, dependencies, scratch, temp, memory);
-      return { ...result, touched: changes === null ? [] : await changes() };
+      return { ...result, touched: listRepositoryChanges === null ? [] : await listRepositoryChanges() };
     } finally {
       await memory.close();
-      await clear();
+      await removeTempDirectories();
     }
   };
 }
@@ -79,20 +79,20 @@ async function runAgent(
   const launch = await prepareLaunch(payload, dependencies, scratch, temp, memory);
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
-  const first = launch(session !== null);
-  let ran = await runMonitored(first, payload, io, dependencies);
-  if (session !== null && preset !== undefined && sessionIsGone(ran, preset))
-    ran = await runMonitored(launch(false), payload, io, dependencies);
+  const firstLaunch = launch(session !== null);
+  let outcome = await runMonitored(firstLaunch, payload, io, dependencies);
+  if (session !== null && preset !== undefined && sessionIsGone(outcome, preset))
+    outcome = await runMonitored(launch(false), payload, io, dependencies);
 
   await removeAgentFiles(payload.workspace, before, preset);
-  const { result, usage, looped, over } = ran;
+  const { result, usage, looped, over } = outcome;
   if (result.ended === 'not-started') {
     const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
     throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, { retryable: false });
   }
   const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
-  const error = result.ended === 'exit' ? findAgentError(agent, ran) : null;
-  const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, first.env);
+  const error = result.ended === 'exit' ? findAgentError(agent, outcome) : null;
+  const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, firstLaunch.env);
   const said = lastChars(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX);
   // A program that failed or was killed may not have reported its cost, so the estimate from its token counts is used.
   const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
@@ -133,8 +133,8 @@ function findAgentError(
   // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status from it.
   if (format === 'gemini-json' && error !== null)
     return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
-  const named = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
-  const line = named ?? failureLine(lines.join('\n'));
+  const errorLine = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
+  const line = errorLine ?? failureLine(lines.join('\n'));
   const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
   if (error === null && isLogin) return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
   return error ?? (line === null ? null : { message: line, isOwn: true });
@@ -181,7 +181,7 @@ async function applyRecording(
   const directory = payload.agent.argv[1] ?? '';
   const name = payload.task.id.replaceAll(/[^\w.-]/g, '-');
   const attempt = payload.failures.length + 1;
-  const free = { cost: 0, tokens: null, session: null } as const;
+  const noUsage = { cost: 0, tokens: null, session: null } as const;
   for (const file of [`${name}.${attempt}.patch`, `${name}.patch`]) {
     const path = join(directory, file);
     if ((await stat(path).catch(() => null))?.isFile() !== true) continue;
@@ -197,10 +197,10 @@ async function applyRecording(
     const said = result.stderr.toString('utf8').trim();
     const tail = result.exitCode === 0 ? `played ${file}` : `${file} does not apply:\n${said}`.slice(0, TAIL_MAX);
     const ended = result.ended === 'cancelled' ? 'signal' : result.ended;
-    return { ...free, exitCode: result.exitCode, ended, durationMs: result.durationMs, tail, output: null };
+    return { ...noUsage, exitCode: result.exitCode, ended, durationMs: result.durationMs, tail, output: null };
   }
   const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
-  return { ...free, exitCode: 1, ended: 'exit', durationMs: 0, tail, output: null };
+  return { ...noUsage, exitCode: 1, ended: 'exit', durationMs: 0, tail, output: null };
 }
 
 /**
@@ -220,8 +220,8 @@ function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): 
 async function removeAgentFiles(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
   if (preset?.litter === undefined) return;
   for (const name of await readdir(workspace).catch(() => [])) {
-    const litter = preset.litter.some((prefix) => name.startsWith(prefix));
-    if (litter && !before.includes(name)) await rm(join(workspace, name), { recursive: true, force: true });
+    const isAgentFile = preset.litter.some((prefix) => name.startsWith(prefix));
+    if (isAgentFile && !before.includes(name)) await rm(join(workspace, name), { recursive: true, force: true });
   }
 }
 

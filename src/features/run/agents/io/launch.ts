@@ -70,7 +70,7 @@ export async function prepareLaunch(
   const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
-  const shared = dependencies.shared?.(payload.run) ?? null;
+  const probeOutputDirectory = dependencies.shared?.(payload.run) ?? null;
   writeFileSync(
     taskFile,
     JSON.stringify(
@@ -84,7 +84,7 @@ export async function prepareLaunch(
         input,
         directory,
         startedIn,
-        shared,
+        shared: probeOutputDirectory,
         failures: payload.failures,
         conversation: payload.conversation,
         ...(memory.memories.length === 0 ? {} : { memories: memory.memories }),
@@ -109,14 +109,14 @@ export async function prepareLaunch(
     ...(preset?.readable ?? []).map((path) => resolveStatePath({ paths: [path] }, baseEnv)),
   ];
   // Gemini CLI gets the memory server as an extension: a file in its state folder that only this sandbox sees.
-  const server = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
+  const mcpCommand = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
   const extension =
-    server === undefined || preset?.mcpExtension === undefined
+    mcpCommand === undefined || preset?.mcpExtension === undefined
       ? {}
       : {
           privateFile: {
             path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension),
-            text: mcpExtensionText(server),
+            text: mcpExtensionText(mcpCommand),
           },
         };
   const sandbox: Sandbox = {
@@ -130,8 +130,8 @@ export async function prepareLaunch(
   };
   const briefing = (await dependencies.briefing?.(payload)) ?? { prefix: '', delta: '' };
   // No preset says where this program keeps its login, so look for login files that it may need to refresh.
-  const isUnknown = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
-  const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
+  const mayHaveUnknownLogin = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
+  const loginFolders = mayHaveUnknownLogin ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
   const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
   const common = { env, sandbox, logins, loginFolders, journal: null };
 
@@ -146,10 +146,10 @@ export async function prepareLaunch(
       const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...commandVariables(values) } };
     }
-    const message = fitsArgument(fullValues.prompt) ? preset.message : (preset.longMessage ?? []);
+    const promptArguments = fitsArgument(fullValues.prompt) ? preset.message : (preset.longMessage ?? []);
     const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
     const command = presetCommand(preset, agent, {
-      message,
+      message: promptArguments,
       sandbox: payload.sandbox,
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
@@ -162,7 +162,7 @@ export async function prepareLaunch(
       argv: expandCommand(command.argv, { ...values, session }),
       env: { ...command.env, ...env },
       // If no argument has a placeholder for the prompt, the program reads the prompt from stdin.
-      ...(message.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
+      ...(promptArguments.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
       ...(preset.newSession === undefined ? {} : { session }),
       stopSignal: preset.stopSignal,
       journal: preset.journal === undefined ? null : { folder: resolveStatePath(preset.state[0]!, env), pattern: preset.journal },

@@ -43,9 +43,9 @@ export async function acquireRefreshLock(
   cache: string = cacheHome(),
 ): Promise<RefreshLock | null> {
   const lock = join(cache, 'logins', createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16));
-  const due = (): string[] => files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
-  while (!signal.aborted && due().length > 0) {
-    if (tryLock(lock)) return holdLock(lock, due);
+  const expiredTokens = (): string[] => files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
+  while (!signal.aborted && expiredTokens().length > 0) {
+    if (tryLock(lock)) return holdLock(lock, expiredTokens);
     // oxlint-disable-next-line no-await-in-loop -- waits for another process
     await sleep(POLL_MS);
   }
@@ -66,26 +66,26 @@ export function deferAbortUntilRefreshed(signal: AbortSignal, lock: RefreshLock 
 }
 
 /**
- * Holds the lock until one of the expired tokens has been replaced, `end` is called, or `LOCK_MS_MAX` has passed. `due` returns
+ * Holds the lock until one of the expired tokens has been replaced, `end` is called, or `LOCK_MS_MAX` has passed. `expiredTokens` returns
  * the tokens that currently need a refresh.
  */
-function holdLock(lock: string, due: () => string[]): RefreshLock {
-  const tokens = due();
+function holdLock(lock: string, expiredTokens: () => string[]): RefreshLock {
+  const tokens = expiredTokens();
   const began = performance.now();
   let resolve!: () => void;
   const over = new Promise<void>((done) => (resolve = done));
-  let isOver = false;
+  let isReleased = false;
   const end = (isUnused: boolean): void => {
-    if (isOver) return;
-    isOver = true;
+    if (isReleased) return;
+    isReleased = true;
     clearInterval(timer);
-    if (isUnused) for (const token of due()) unusedTokens.add(token);
+    if (isUnused) for (const token of expiredTokens()) unusedTokens.add(token);
     rmSync(lock, { recursive: true, force: true });
     resolve();
   };
   const timer = setInterval(() => {
-    const left = due();
-    if (left.length === 0 || tokens.some((token) => !left.includes(token))) return end(false);
+    const stillExpired = expiredTokens();
+    if (stillExpired.length === 0 || tokens.some((token) => !stillExpired.includes(token))) return end(false);
     if (performance.now() - began > LOCK_MS_MAX) return end(true);
     try {
       utimesSync(lock, new Date(), new Date());

@@ -17,9 +17,9 @@ const SILENCE_MS = 15_000; // generous, because a lost connection discards agent
 
 const PING = {} as const;
 
-export class MachineConnection<Said extends object, Heard extends object> {
+export class MachineConnection<Outgoing extends object, Incoming extends object> {
   readonly #streams: TwoWayStream;
-  readonly #onMessage: (message: Heard, body: Buffer) => void;
+  readonly #onMessage: (message: Incoming, body: Buffer) => void;
   readonly #onLost: (why: string) => void;
   readonly #heartbeat: NodeJS.Timeout;
   #chunks: Buffer[] = [];
@@ -30,7 +30,7 @@ export class MachineConnection<Said extends object, Heard extends object> {
   #isClosed = false;
 
   /** `onLost` is called at most once, and not if this end closes the connection. */
-  constructor(streams: TwoWayStream, onMessage: (message: Heard, body: Buffer) => void, onLost: (why: string) => void) {
+  constructor(streams: TwoWayStream, onMessage: (message: Incoming, body: Buffer) => void, onLost: (why: string) => void) {
     this.#streams = streams;
     this.#onMessage = onMessage;
     this.#onLost = onLost;
@@ -46,7 +46,7 @@ export class MachineConnection<Said extends object, Heard extends object> {
     }, PING_MS);
   }
 
-  send(message: Said, body: Uint8Array = EMPTY_BODY): void {
+  send(message: Outgoing, body: Uint8Array = EMPTY_BODY): void {
     this.#write(message, body);
   }
 
@@ -109,9 +109,9 @@ export class MachineConnection<Said extends object, Heard extends object> {
     this.#bytesNeeded = end;
     if (all.length < end) return 0;
     this.#bytesNeeded = 8;
-    let message: Heard;
+    let message: Incoming;
     try {
-      message = JSON.parse(all.subarray(8, 8 + head).toString()) as Heard;
+      message = JSON.parse(all.subarray(8, 8 + head).toString()) as Incoming;
     } catch {
       this.#fail('it sent a malformed message');
       return 0;

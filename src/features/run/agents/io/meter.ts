@@ -35,10 +35,10 @@ export class Meter {
   #running = 0;
   #maxConcurrency = Infinity;
 
-  constructor(run: string, limits: work.Limits, before: Readonly<Record<string, work.Used>>) {
+  constructor(run: string, limits: work.Limits, earlierUsage: Readonly<Record<string, work.Used>>) {
     this.#run = run;
     this.#limits = limits;
-    this.#tokens = new Map(Object.entries(before).map(([agent, { tokens }]) => [agent, tokens]));
+    this.#tokens = new Map(Object.entries(earlierUsage).map(([agent, { tokens }]) => [agent, tokens]));
     this.#totalTokens = [...this.#tokens.values()].reduce((all, tokens) => all + tokens, 0);
   }
 
@@ -61,31 +61,32 @@ export class Meter {
    * Starts metering an attempt. `budget` is the money reserved for it, in millionths of the currency unit, or null for no cap.
    */
   begin(task: string, agent: string, budget: number | null = null): MeteredAttempt {
-    const each = this.#limits.each ?? {};
-    const isShare = budget !== null && budget < (each.cost ?? Infinity);
-    const { wallTime: max, ...all }: Partial<work.AgentAllowance> = this.#limits.agents?.find(({ name }) => name === agent) ?? {};
-    const left = (max ?? 0) - (performance.now() - this.#startedAt);
-    let last = 0;
+    const attemptLimits = this.#limits.each ?? {};
+    const isBudgetShare = budget !== null && budget < (attemptLimits.cost ?? Infinity);
+    const { wallTime: max, ...agentLimits }: Partial<work.AgentAllowance> =
+      this.#limits.agents?.find(({ name }) => name === agent) ?? {};
+    const timeLeftMs = (max ?? 0) - (performance.now() - this.#startedAt);
+    let attemptTokens = 0;
     this.#running += 1;
     return {
       accounts: [
-        { scope: 'attempt', who: task, allowance: each },
-        { scope: 'agent', who: agent, allowance: all },
+        { scope: 'attempt', who: task, allowance: attemptLimits },
+        { scope: 'agent', who: agent, allowance: agentLimits },
       ],
       time:
         max === undefined
           ? null
-          : { leftMs: Math.max(1, left), over: { scope: 'agent', who: agent, what: 'wallTime', used: max, max } },
+          : { leftMs: Math.max(1, timeLeftMs), over: { scope: 'agent', who: agent, what: 'wallTime', used: max, max } },
       at: ({ cost, tokens }) => {
-        const more = Math.max(0, (tokens ?? 0) - last);
-        last += more;
-        this.#totalTokens += more;
-        const used = (this.#tokens.get(agent) ?? 0) + more;
+        const newTokens = Math.max(0, (tokens ?? 0) - attemptTokens);
+        attemptTokens += newTokens;
+        this.#totalTokens += newTokens;
+        const used = (this.#tokens.get(agent) ?? 0) + newTokens;
         this.#tokens.set(agent, used);
         return (
-          withShare(exceededLimit('attempt', task, 'cost', cost ?? 0, budget ?? each.cost), isShare) ??
-          exceededLimit('attempt', task, 'tokens', last, each.tokens) ??
-          exceededLimit('agent', agent, 'tokens', used, all.tokens) ??
+          withShare(exceededLimit('attempt', task, 'cost', cost ?? 0, budget ?? attemptLimits.cost), isBudgetShare) ??
+          exceededLimit('attempt', task, 'tokens', attemptTokens, attemptLimits.tokens) ??
+          exceededLimit('agent', agent, 'tokens', used, agentLimits.tokens) ??
           exceededLimit('run', this.#run, 'tokens', this.#totalTokens, this.#limits.all?.tokens)
         );
       },

@@ -47,13 +47,13 @@ export async function runMonitored(
   dependencies: AgentActivityDependencies,
 ): Promise<AgentProcessOutcome> {
   const refreshLock = await acquireRefreshLock(launch.logins, io.signal);
-  let layers: LoginLayers | null = null;
+  let loginOverlays: LoginLayers | null = null;
   try {
-    layers = await followLogins(launch.loginFolders);
-    const sandbox = layers === null ? launch.sandbox : { ...launch.sandbox, caches: layers.caches };
+    loginOverlays = await followLogins(launch.loginFolders);
+    const sandbox = loginOverlays === null ? launch.sandbox : { ...launch.sandbox, caches: loginOverlays.caches };
     return await monitor({ ...launch, sandbox }, payload, io, dependencies, refreshLock);
   } finally {
-    layers?.close();
+    loginOverlays?.close();
     refreshLock?.end(false);
   }
 }
@@ -79,49 +79,49 @@ async function monitor(
     };
   };
   const detector = dependencies.loop();
-  const metered = dependencies.meter?.(payload.task.id, payload.agent.name, payload.budget);
+  const attemptMeter = dependencies.meter?.(payload.task.id, payload.agent.name, payload.budget);
   const stop = new AbortController();
   let looped = false;
   let over: work.Over | null = null;
-  let stopping: NodeJS.Timeout | undefined;
+  let graceTimer: NodeJS.Timeout | undefined;
   let loopCheckBudget = LOOP_CHECK_BURST;
-  let since = performance.now();
+  let lastRefillAt = performance.now();
   let tokensAtLimit = Infinity; // the token count at which a limit was first exceeded
   const reports = new UsageReports(async (used) => dependencies.onUsage?.(payload, used));
   // Reports the usage so far, and stops the agent if it is over a limit.
-  const meter = (): void => {
+  const checkUsage = (): void => {
     if (payload.agent.usage === 'none') return;
     const used = usage();
     // The agent is getting answers from its model, so other agents need not wait for a login refresh.
     if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
     const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
     reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
-    if (metered === undefined) return;
-    over ??= metered.at(used);
+    if (attemptMeter === undefined) return;
+    over ??= attemptMeter.at(used);
     if (over === null) return;
     // Allow a grace period for the final output. Stop the agent at once if it uses more tokens without reporting that it has
     // finished (`saidDone`).
-    stopping ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
+    graceTimer ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
     if ((used.tokens ?? 0) > tokensAtLimit && !used.saidDone) stop.abort();
     tokensAtLimit = Math.min(tokensAtLimit, used.tokens ?? 0);
   };
   const lines = lineSplitter((line) => {
     reader.feed(line);
-    meter();
+    checkUsage();
     const now = performance.now();
-    loopCheckBudget = Math.min(LOOP_CHECK_BURST, loopCheckBudget + (now - since) * LOOP_CHECKS_PER_MS);
-    since = now;
+    loopCheckBudget = Math.min(LOOP_CHECK_BURST, loopCheckBudget + (now - lastRefillAt) * LOOP_CHECKS_PER_MS);
+    lastRefillAt = now;
     if (looped || over !== null || loopCheckBudget < 1) return;
     loopCheckBudget -= 1;
-    const step = reader.trajectory(line);
-    if (step !== null && detector.feed(step)) {
+    const action = reader.trajectory(line);
+    if (action !== null && detector.feed(action)) {
       looped = true;
       stop.abort();
     }
   });
-  const timeoutMs = Math.min(payload.agent.timeout, metered?.time?.leftMs ?? Infinity);
+  const timeoutMs = Math.min(payload.agent.timeout, attemptMeter?.time?.leftMs ?? Infinity);
   const ended = new AbortController();
-  const following =
+  const journalPolling =
     journal === null || newJournalReader === null
       ? null
       : followJournal({
@@ -130,7 +130,7 @@ async function monitor(
           reader: newJournalReader,
           onTokens: (tokens) => {
             journalTokens = tokens;
-            meter();
+            checkUsage();
           },
           ended: ended.signal,
         }).catch(() => {}); // on failure, fall back to the token counts from stdout
@@ -140,7 +140,7 @@ async function monitor(
     timeoutMs,
     keepBytes: KEEP_BYTES,
     outputBytesMax: OUTPUT_BYTES_MAX,
-    ...(metered === undefined ? {} : { accounts: metered.accounts }),
+    ...(attemptMeter === undefined ? {} : { accounts: attemptMeter.accounts }),
     sandbox,
     ...(stopSignal === undefined ? {} : { stopSignal }),
     ...(refreshLock === null ? {} : { refresh: { turn: refreshLock.path, files: logins } }),
@@ -156,12 +156,12 @@ async function monitor(
   } finally {
     ended.abort();
     lines.end();
-    await following;
-    clearTimeout(stopping);
-    metered?.end();
+    await journalPolling;
+    clearTimeout(graceTimer);
+    attemptMeter?.end();
     await reports.close(isInterrupted);
   }
   if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
-  const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? metered?.time?.over : undefined;
+  const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
   return { result, usage: usage(), looped, over: over ?? result.over ?? timeViolation ?? null };
 }

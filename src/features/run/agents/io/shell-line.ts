@@ -15,13 +15,13 @@ export const PLACEHOLDER: RegExp = new RegExp(`\\{(${NAMES.join('|')})\\}`, 'g')
 const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'prompt']);
 
 /**
- * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`. `dashed` names the placeholders whose values start with a dash. If
+ * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`. `startsWithDash` names the placeholders whose values start with a dash. If
  * such a placeholder starts an argument and no `--` precedes it, it gets a leading space (`./` for `{files}`), so that the
  * program cannot mistake the value for an option.
  */
-export function shellLine(line: string, dashed: ReadonlySet<string> = new Set()): string {
+export function shellLine(line: string, startsWithDash: ReadonlySet<string> = new Set()): string {
   let rewritten = line;
-  for (const { atom, text } of rewrite(splitAtoms(line), dashed, false).toSorted((a, b) => b.atom.index - a.atom.index))
+  for (const { atom, text } of rewrite(splitAtoms(line), startsWithDash, false).toSorted((a, b) => b.atom.index - a.atom.index))
     rewritten = rewritten.slice(0, atom.index) + text + rewritten.slice(atom.index + atom.text.length);
   return rewritten;
 }
@@ -46,9 +46,9 @@ export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'nam
       const text = wordText(word);
       return [...text.matchAll(/(?<![$@%^])\{([A-Za-z][\w-]*)\}/g)].flatMap(({ 0: whole, 1: inner = '' }) => {
         if (NAMES.includes(inner)) return [];
-        const near = nearest(inner.toLowerCase(), NAMES);
-        if (near === null && whole !== text && word.some(({ quote }) => quote === "'")) return [];
-        const advice = near === null ? `the placeholders are {${NAMES.join('}, {')}}` : `did you mean {${near}}?`;
+        const closestName = nearest(inner.toLowerCase(), NAMES);
+        if (closestName === null && whole !== text && word.some(({ quote }) => quote === "'")) return [];
+        const advice = closestName === null ? `the placeholders are {${NAMES.join('}, {')}}` : `did you mean {${closestName}}?`;
         return [`agent ${name}: ${whole} is not a placeholder and is passed as it is; ${advice}`];
       });
     }),
@@ -105,7 +105,7 @@ const wordText = (word: Word): string => word.map(({ text }) => text).join('');
 /**
  * Returns the replacement for each placeholder in a script. `isNested` is true if the script is an argument of an outer command.
  */
-function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: boolean): Replacement[] {
+function rewrite(atoms: readonly Atom[], startsWithDash: ReadonlySet<string>, isNested: boolean): Replacement[] {
   const commands = parse(atoms);
   const stdinReader = commands.map(programReadingCode).find((program) => program !== null) ?? null;
   return commands.flatMap(({ words }) => {
@@ -114,7 +114,7 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
       const before = texts.slice(0, at);
       const expand = (atom: Atom, runBy: string | null): Replacement => {
         const name = placeholderName(atom)!;
-        const looksLikeOption = atom === word[0] && dashed.has(name) && !before.includes('--');
+        const looksLikeOption = atom === word[0] && startsWithDash.has(name) && !before.includes('--');
         // In an inner shell, use `${VAR?}`. The variable may be unset in a container or under sudo, which must fail rather than
         // pass an empty task.
         const variable = `${looksLikeOption ? (name === 'files' ? './' : ' ') : ''}\${SKEIN_${name.toUpperCase()}${isNested ? '?' : ''}}`;
@@ -132,9 +132,9 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
         const inner = word.map((atom) => ({
           ...atom,
           text: trusted.includes(atom) ? '_' : atom.text,
-          encode: (text: string) => atom.encode(literal(text, atom.quote)),
+          encode: (text: string) => atom.encode(escapeWithinQuote(text, atom.quote)),
         }));
-        return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, dashed, true)];
+        return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, startsWithDash, true)];
       }
       // Find a program that would run the value as code: `ssh`, whose arguments a remote shell parses, or an interpreter whose
       // source text contains the placeholder.
@@ -152,8 +152,8 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
 function parse(atoms: readonly Atom[]): Command[] {
   const commands: Command[] = [];
   const outer: { command: Command; word: Word | null; quote: Quote }[] = [];
-  const begin = (isPiped: boolean): Command => commands[commands.push({ words: [], isPiped }) - 1]!;
-  let command = begin(false);
+  const beginCommand = (isPiped: boolean): Command => commands[commands.push({ words: [], isPiped }) - 1]!;
+  let command = beginCommand(false);
   let word: Word | null = null;
   let quote: Quote = '';
   for (let i = 0; i < atoms.length; i++) {
@@ -164,7 +164,7 @@ function parse(atoms: readonly Atom[]): Command[] {
       word = null;
       if (text === '(') outer.push({ command, word, quote });
       if (text === ')' && outer.length > 0) ({ command, word, quote } = outer.pop()!);
-      else if (text !== ' ' && text !== '\t') command = begin(text === '|' && atoms[i - 1]?.text !== '|');
+      else if (text !== ' ' && text !== '\t') command = beginCommand(text === '|' && atoms[i - 1]?.text !== '|');
       continue;
     }
     if (word === null) command.words.push((word = []));
@@ -176,7 +176,7 @@ function parse(atoms: readonly Atom[]): Command[] {
       i += 1;
       word.push({ ...atom, text: '_', quote });
       outer.push({ command, word, quote });
-      [command, word, quote] = [begin(false), null, ''];
+      [command, word, quote] = [beginCommand(false), null, ''];
     } else if (quote === '' && (text === "'" || text === '"')) quote = text;
     else if (text === quote) quote = '';
     else word.push({ ...atom, quote });
@@ -185,7 +185,7 @@ function parse(atoms: readonly Atom[]): Command[] {
 }
 
 /** Escapes `text` for use at a position inside `quote`. */
-function literal(text: string, quote: Quote): string {
+function escapeWithinQuote(text: string, quote: Quote): string {
   if (quote === '"') return text.replaceAll(/[\\$`"]/g, '\\$&');
   return quote === '' ? singleQuoted(text) : singleQuoted(text).slice(1, -1);
 }
@@ -216,9 +216,9 @@ function programReadingCode({ words, isPiped }: Command): string | null {
   const texts = words.map(wordText);
   const redirect = texts.findIndex((word) => word.startsWith('<<'));
   if (redirect < 0 && !isPiped) return null;
-  const own = redirect < 0 ? texts : texts.slice(0, redirect);
-  const program = findProgram(own) ?? '';
-  return optionsAfter(own, SHELL.test(program) ? SHELL : INTERPRETER) === null ? null : program;
+  const wordsBeforeRedirect = redirect < 0 ? texts : texts.slice(0, redirect);
+  const program = findProgram(wordsBeforeRedirect) ?? '';
+  return optionsAfter(wordsBeforeRedirect, SHELL.test(program) ? SHELL : INTERPRETER) === null ? null : program;
 }
 
 /**

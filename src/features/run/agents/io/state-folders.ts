@@ -87,8 +87,8 @@ export async function prepareState(
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
       // If only some entries are preserved, add the user's scripts to them. `.` preserves the whole folder.
-      const isAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
-      const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await findUserScripts(path, folder))];
+      const preservesAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
+      const names = preservesAllOrNothing ? folder.preserved : [...folder.preserved, ...(await findUserScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
         // Some programs keep git worktrees in their state folder, so the user's repository may be inside it. The repository is
@@ -118,8 +118,8 @@ export async function prepareState(
 function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
   return paths.flatMap((declared) => {
     const path = resolveStatePath({ paths: [declared] }, env);
-    const known = PRESETS.flatMap(({ state }) => state).filter((folder) => within(resolveStatePath(folder, env), path));
-    return [{ paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] }, ...known];
+    const presetFolders = PRESETS.flatMap(({ state }) => state).filter((folder) => within(resolveStatePath(folder, env), path));
+    return [{ paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] }, ...presetFolders];
   });
 }
 

@@ -64,18 +64,18 @@ export function findUndeclaredLogins(argv: readonly string[], env: Env, writable
 export async function followLogins(folders: readonly LoginFolder[]): Promise<LoginLayers | null> {
   if (folders.length === 0 || !(await layersOnDisk(viewStore()))) return null;
   // `viewStore()` is a private directory that no sandbox can see.
-  const store = mkdtempSync(join(viewStore(), `${process.pid}-`));
-  const caches = folders.map(({ path }, index) => ({ path, scratch: join(store, String(index)) }));
+  const overlayDirectory = mkdtempSync(join(viewStore(), `${process.pid}-`));
+  const caches = folders.map(({ path }, index) => ({ path, scratch: join(overlayDirectory, String(index)) }));
   for (const { scratch } of caches) mkdirSync(scratch);
   // An overlay keeps the files that were written in its `upper` directory. `recordCopies` lists them on disk, for recovery after
   // a crash.
   const copies = folders.flatMap(({ path, files }, index) =>
     files.map((file) => ({ real: join(path, file), copy: join(caches[index]!.scratch, 'upper', file) })),
   );
-  recordCopies(store, copies);
+  recordCopies(overlayDirectory, copies);
   // For each login file, the refresh tokens that it has contained, so that an old token is never restored.
-  const known = copies.map(() => new Set<string>());
-  const save = (): string[] => copies.flatMap((copy, index) => collectErrors(() => saveTokens(copy, known[index]!)));
+  const seenTokens = copies.map(() => new Set<string>());
+  const save = (): string[] => copies.flatMap((copy, index) => collectErrors(() => saveTokens(copy, seenTokens[index]!)));
   save();
   const timer = setInterval(save, POLL_MS).unref();
   return {
@@ -83,7 +83,7 @@ export async function followLogins(folders: readonly LoginFolder[]): Promise<Log
     close() {
       clearInterval(timer);
       // `save` returns its errors. If there are any, keep the overlays so that the next run can retry.
-      if (save().length === 0) collectErrors(() => removeAll(store));
+      if (save().length === 0) collectErrors(() => removeAll(overlayDirectory));
     },
   };
 }

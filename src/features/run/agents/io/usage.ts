@@ -107,7 +107,7 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
    * time with the same usage, so only the difference from its earlier copy is added. `chars` gives a lower bound for the output
    * tokens.
    */
-  const count = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
+  const countResponse = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
     const id = text(message.id) ?? String(responses.size);
     const before = responses.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
     const chars = content.map(object).reduce((all, part) => all + writtenChars(part), before.chars);
@@ -118,7 +118,7 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
     state.estimate = sum((estimate += response.cost - before.cost));
   };
   // Applies a `result` event, which has the reported cost and the outcome.
-  const finish = (event: Fields): void => {
+  const applyResultEvent = (event: Fields): void => {
     for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
       if (model !== null) models.push(model);
     // Prefer `model_usage_since_last_result`. `total_cost_usd` and `usage` cover the whole session, which may include earlier
@@ -143,12 +143,12 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
     const event = parse(line);
     if (event === null) return;
     state.session = text(event.session_id) ?? text(event.sessionId) ?? state.session;
-    if (event.type === 'result') finish(event);
+    if (event.type === 'result') applyResultEvent(event);
     const message = object(event.message);
     if (event.type !== 'assistant' || message === null) return;
     const content: unknown[] = Array.isArray(message.content) ? message.content : [];
     const usage = object(message.usage);
-    if (usage !== null && claudeTokens(usage) !== null) count(message, usage, content);
+    if (usage !== null && claudeTokens(usage) !== null) countResponse(message, usage, content);
     if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message
     state.error = null;
     if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
@@ -197,17 +197,17 @@ function codex(state: MutableUsage): (line: string) => void {
  * attempts of a resumed session, and is subtracted.
  */
 function codexJournal(since: string): JournalReader {
-  let before = 0;
-  let all = 0;
+  let tokensBeforeAttempt = 0;
+  let totalTokens = 0;
   return {
     feed: (line) => {
       if (!line.includes('"type":"token_count"')) return; // skip the large lines with file contents and command output
       const event = parse(line);
       const usage = object(object(object(event?.payload)?.info)?.total_token_usage);
-      all = (usage === null ? null : sum(usage.input_tokens, usage.output_tokens)) ?? all;
-      if ((text(event?.timestamp) ?? '') < since) before = all;
+      totalTokens = (usage === null ? null : sum(usage.input_tokens, usage.output_tokens)) ?? totalTokens;
+      if ((text(event?.timestamp) ?? '') < since) tokensBeforeAttempt = totalTokens;
     },
-    tokens: () => all - before,
+    tokens: () => totalTokens - tokensBeforeAttempt,
   };
 }
 
@@ -324,8 +324,8 @@ function aider(state: MutableUsage): (line: string) => void {
       state.saidDone = true;
       state.error = null;
     }
-    const raised = /^litellm\.(\w+Error): /.exec(line)?.[1];
-    if (raised !== undefined) return recordError(state, line, { status: AIDER_STATUS.get(raised) ?? null });
+    const errorClass = /^litellm\.(\w+Error): /.exec(line)?.[1];
+    if (errorClass !== undefined) return recordError(state, line, { status: AIDER_STATUS.get(errorClass) ?? null });
     if (line.startsWith('No LLM model was specified and no API keys')) return recordError(state, line, { kind: 'login' });
     if (state.error !== null && !line.startsWith('Retrying in'))
       // aider wraps an error at 80 columns, so append the continuation line

@@ -70,24 +70,24 @@ export function withRemoteAgents(
     io: ActivityIo,
     hasIdleMachine: () => boolean,
   ): Promise<work.AgentResult | null> => {
-    const halted = (): string => {
+    const describeHalt = (): string => {
       const [halt] = halts.read().inForce(haltScopesFor(payload));
       return halt === undefined || !abortsWork(halt) ? '' : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
     };
-    const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
-    const isStolen = (): boolean => performance.now() >= slowAt && hasIdleMachine();
-    const recording: Promise<void>[] = [];
+    const stealableAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
+    const isStolen = (): boolean => performance.now() >= stealableAt && hasIdleMachine();
+    const usageReports: Promise<void>[] = [];
     // Report the usage without the agent's session id. The edits of an interrupted attempt stay on the remote machine, so its
     // session must not be resumed.
-    const recordUsage = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
+    const recordUsage = (usage: work.AgentUsage): void => void usageReports.push(onUsage(payload, { ...usage, session: null }));
     const remoteAttempt = machine.runAttempt({ workspace: request, agent: payload, limits }, io, {
-      halted,
+      halted: describeHalt,
       isStolen,
       onUsage: recordUsage,
-      askMemory: (asked) => askMemory(payload, asked),
+      askMemory: (memoryRequest) => askMemory(payload, memoryRequest),
     });
     const remoteResult = await remoteAttempt.catch(async (error: unknown) => {
-      await Promise.all(recording);
+      await Promise.all(usageReports);
       throw error;
     });
     if (remoteResult === null) return null;
@@ -107,31 +107,32 @@ export function withRemoteAgents(
     // A goal's own programs (`only` is set) and recorded agents, which apply stored patches, need files on this machine.
     if (clone === undefined || payload.agent.only !== null || payload.agent.kind === 'recorded')
       return local['work.agent'](payload, io);
-    const report = (why: string): Promise<void> => onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
+    const reportWait = (why: string): Promise<void> =>
+      onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
     // The machines that this attempt has tried. It comes back here only if a machine was too slow.
-    const slow = new Set<Machine>();
+    const triedMachines = new Set<Machine>();
     const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
     const isHalted = (): boolean => halts.read().inForce(haltScopesFor(payload)).length > 0;
-    const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
+    const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(triedMachines) !== null);
     for (let isWaiting = false; ;) {
       io.signal.throwIfAborted();
       // After a halt, work may resume in stages, each of which allows a percentage (`share`) of the agents. During those stages
       // agents run only on this machine, which enforces them.
       const isStaged = halts.read().stage(haltScopesFor(payload)).share < 100;
-      const machine = isStaged ? null : machines.free(isWaiting ? new Set() : slow);
+      const machine = isStaged ? null : machines.free(isWaiting ? new Set() : triedMachines);
       // Wait if no slot is free. An attempt that is already waiting also keeps waiting during a halt. The halt frees the slots of
       // the agents that it stops, and an attempt that took such a slot would be charged and then stopped.
       if ((machine === null && !isStaged && !hasLocalSlot()) || (isWaiting && isHalted())) {
-        if (!isWaiting) await report('waits for its turn: no machine has a free slot');
+        if (!isWaiting) await reportWait('waits for its turn: no machine has a free slot');
         isWaiting = true;
         await sleep(SLOT_POLL_MS, undefined, { signal: io.signal });
       } else if (isWaiting) {
-        await report(''); // ends the wait; another attempt may take the slot during this await, so loop and look again
+        await reportWait(''); // ends the wait; another attempt may take the slot during this await, so loop and look again
         isWaiting = false;
-        slow.clear();
+        triedMachines.clear();
       } else if (machine === null) return local['work.agent'](payload, io);
       else {
-        slow.add(machine);
+        triedMachines.add(machine);
         const result = await runOn(machine, payload, clone, io, hasIdleMachine);
         if (result !== null) return result;
       }

@@ -67,7 +67,7 @@ export class Machine {
   readonly #sandbox: work.RunSpec['sandbox'];
   readonly #attempts = new Map<number, PendingAttempt>();
   #connection: Connection | null = null;
-  #next = 1;
+  #nextAttemptId = 1;
   #reconnectTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
   /** The machine gets no attempts until this time, because it was slow or failed. */
@@ -93,7 +93,7 @@ export class Machine {
   async connect(): Promise<void> {
     const stream = commandStream(machineCommand(this.name));
     const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
-    const line = new MachineConnection<ToWorker, FromWorker>(
+    const channel = new MachineConnection<ToWorker, FromWorker>(
       stream.stream,
       (message, body) => {
         if (message.do === 'hello') return hello.resolve(message);
@@ -103,14 +103,14 @@ export class Machine {
         if (message.do === 'memory')
           return void pending
             ?.askMemory(message.request)
-            .then((answer) => line.send({ do: 'answer', call: message.call, answer }));
+            .then((answer) => channel.send({ do: 'answer', call: message.call, answer }));
         this.#attempts.delete(message.id);
         pending?.resolve(message, body);
       },
       (why) => {
         hello.reject(new Error(why));
         void stream.close();
-        if (this.#connection?.line === line) this.#onConnectionLost(why);
+        if (this.#connection?.line === channel) this.#onConnectionLost(why);
       },
     );
     const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
@@ -120,10 +120,10 @@ export class Machine {
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       if (this.#sandbox === 'full' && sandbox !== 'full')
         throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
-      this.#connection = { line, stream, places, tips: new Set(tips), confirms };
+      this.#connection = { line: channel, stream, places, tips: new Set(tips), confirms };
       if (this.#isClosed) await this.close(); // closed while connecting
     } catch (cause) {
-      line.close();
+      channel.close();
       const errorOutput = await stream.close();
       const why = `${(cause as Error).message}${errorOutput === '' ? '' : `: ${errorOutput}`}`;
       throw new ActivityError(`${this.name} cannot be used: ${why}`, { retryable: true, cause });
@@ -135,9 +135,9 @@ export class Machine {
   /** Handles a lost connection: interrupts its attempts, which the run retries on any machine, and schedules a reconnect. */
   #onConnectionLost(why: string): void {
     this.#connection = null;
-    const left = [...this.#attempts.values()];
+    const interrupted = [...this.#attempts.values()];
     this.#attempts.clear();
-    for (const { reject } of left) reject(new InterruptedError(`the connection to ${this.name} was lost: ${why}`));
+    for (const { reject } of interrupted) reject(new InterruptedError(`the connection to ${this.name} was lost: ${why}`));
     this.#reconnect();
   }
 
@@ -155,17 +155,17 @@ export class Machine {
     io: ActivityIo,
     { halted, isStolen, onUsage, askMemory }: Supervision,
   ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
-    const { line, tips, confirms } = this.#connection!;
-    const id = this.#next++;
+    const { line: channel, tips, confirms } = this.#connection!;
+    const id = this.#nextAttemptId++;
     const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
     ended.promise.catch(() => {});
     let stage: 'packing' | 'preparing' | 'started' | 'stolen' = 'packing';
-    let why = '';
-    const stop = (): void => line.send({ do: 'stop', id });
+    let haltReason = '';
+    const stop = (): void => channel.send({ do: 'stop', id });
     const onReady = (): void => {
       if (stage !== 'preparing') return;
       stage = 'started';
-      line.send({ do: 'go', id });
+      channel.send({ do: 'go', id });
     };
     // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung machine gets no more work.
     this.#attempts.set(id, {
@@ -177,8 +177,8 @@ export class Machine {
     });
     // Stop the attempt if a halt covers it, or give it up if another machine steals it.
     const watching = setInterval(() => {
-      if (why !== '') return;
-      if ((why = halted()) !== '') return stop();
+      if (haltReason !== '') return;
+      if ((haltReason = halted()) !== '') return stop();
       if (stage !== 'preparing' || io.signal.aborted || !isStolen()) return;
       stage = 'stolen';
       this.#pausedUntil = performance.now() + RETRY_MS;
@@ -186,8 +186,8 @@ export class Machine {
       ended.resolve(null);
     }, WATCH_MS);
     try {
-      const wanted = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
-      const missing = wanted.filter((commit) => !tips.has(commit));
+      const neededCommits = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
+      const missing = neededCommits.filter((commit) => !tips.has(commit));
       const packs = await Promise.all(missing.map((commit) => createPack(io, workspace.repository, commit, [...tips]))).catch(
         (error: unknown) => {
           this.#attempts.delete(id);
@@ -195,20 +195,20 @@ export class Machine {
         },
       );
       for (const [i, pack] of packs.entries()) {
-        line.send({ do: 'keep' }, pack);
+        channel.send({ do: 'keep' }, pack);
         tips.add(missing[i]!);
       }
-      line.send({ do: 'try', id, workspace, agent, limits, confirm: confirms });
+      channel.send({ do: 'try', id, workspace, agent, limits, confirm: confirms });
       stage = confirms ? 'preparing' : 'started';
       io.signal.addEventListener('abort', stop, { once: true });
-      if (io.signal.aborted || why !== '') stop();
+      if (io.signal.aborted || haltReason !== '') stop();
       const [message, body] = (await ended.promise) ?? [];
       if (message?.do === 'done') return { done: message, body: body! };
       // The attempt did not succeed, perhaps because the worker could not store this commit, so send it again next time.
       for (const commit of missing) tips.delete(commit);
       if (message === undefined) return null;
-      if (message.interrupted && why === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
-      if (message.interrupted) throw new InterruptedError(why === '' ? message.detail : why);
+      if (message.interrupted && haltReason === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
+      if (message.interrupted) throw new InterruptedError(haltReason === '' ? message.detail : haltReason);
       throw new ActivityError(`on ${this.name}: ${message.detail}`, message);
     } finally {
       clearInterval(watching);
@@ -258,8 +258,8 @@ export class Machines {
 
   /** Returns the machine with the most free slots, apart from `except`, or null if none has a free slot. */
   free(except: ReadonlySet<Machine>): Machine | null {
-    const [most] = this.#machines.filter((machine) => !except.has(machine)).toSorted((a, b) => b.free - a.free);
-    return most !== undefined && most.free > 0 ? most : null;
+    const [emptiest] = this.#machines.filter((machine) => !except.has(machine)).toSorted((a, b) => b.free - a.free);
+    return emptiest !== undefined && emptiest.free > 0 ? emptiest : null;
   }
 
   async close(): Promise<void> {

@@ -95,12 +95,12 @@ const PREFIX = 'for-';
 const WORKER_ONLY_RULES: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
 /**
- * Serves the run at the other end of the stream `ends` until the connection closes. `top` is the root of this machine's
+ * Serves the run at the other end of the stream `stream` until the connection closes. `top` is the root of this machine's
  * repository.
  */
 export async function workFor(
   top: string,
-  ends: TwoWayStream,
+  stream: TwoWayStream,
   { version, passEnv }: { readonly version: string; readonly passEnv: readonly string[] },
 ): Promise<void> {
   createStateDirectory(repositoryPlaces(top).home);
@@ -115,8 +115,8 @@ export async function workFor(
   const running = new Set<Promise<void>>();
   let packsStored: Promise<void> = Promise.resolve();
   const disconnected = Promise.withResolvers<void>();
-  const line = new MachineConnection<FromWorker, ToWorker>(
-    ends,
+  const channel = new MachineConnection<FromWorker, ToWorker>(
+    stream,
     (message, pack) => {
       if (message.do === 'stop') return aborters.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
@@ -129,7 +129,7 @@ export async function workFor(
       }
       const stop = new AbortController();
       aborters.set(message.id, stop);
-      const done = attempt(message, packsStored, stop.signal).finally(() => {
+      const done = runAttempt(message, packsStored, stop.signal).finally(() => {
         aborters.delete(message.id);
         confirmations.delete(message.id);
         running.delete(done);
@@ -139,19 +139,19 @@ export async function workFor(
     () => disconnected.resolve(),
   );
   // By run name: the run's activities on this machine. They are "unrecorded": the run's own machine keeps its records.
-  const hosts = new Map<string, ReturnType<typeof openUnrecordedRun>>();
+  const openRuns = new Map<string, ReturnType<typeof openUnrecordedRun>>();
   /** The id of each running attempt, by its workspace. */
-  const ids = new Map<string, number>();
+  const attemptIds = new Map<string, number>();
   const onUsage: OnUsage = async ({ workspace }, usage) => {
-    const id = ids.get(workspace);
-    if (id !== undefined) line.send({ do: 'usage', id, usage });
+    const id = attemptIds.get(workspace);
+    if (id !== undefined) channel.send({ do: 'usage', id, usage });
   };
 
   const askMemory: AskMemory = async ({ workspace }, request) => {
-    const [id, call] = [ids.get(workspace), (calls += 1)];
+    const [id, call] = [attemptIds.get(workspace), (calls += 1)];
     if (id === undefined) return { ok: false, detail: 'the attempt has ended' };
     const answered = new Promise<ControlAnswer>((resolve) => answers.set(call, resolve));
-    line.send({ do: 'memory', id, call, request });
+    channel.send({ do: 'memory', id, call, request });
     return answered.finally(() => answers.delete(call));
   };
 
@@ -159,23 +159,28 @@ export async function workFor(
     const { promise, resolve } = Promise.withResolvers<void>();
     confirmations.set(id, resolve);
     signal.addEventListener('abort', () => resolve(), { once: true });
-    line.send({ do: 'ready', id });
+    channel.send({ do: 'ready', id });
     if (!signal.aborted) await promise;
   };
 
-  // Runs one attempt and sends `done` or `failed`. `bases` resolves when the base commits received so far are stored.
-  const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
+  // Runs one attempt and sends `done` or `failed`. `basesStored` resolves when the base commits received so far are stored.
+  const runAttempt = async (
+    message: ToWorker & { do: 'try' },
+    basesStored: Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> => {
     const { id, workspace, agent, limits } = message;
     // Runs from different repositories may have the same number, so include a hash of the path.
     const origin = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
     const run = `${PREFIX}${origin}-${workspace.run}`;
     const localFields = { run, repository: top };
     try {
-      let host = hosts.get(run);
-      if (host === undefined) hosts.set(run, (host = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
-      const { table, io: sharedIo } = await host;
+      let openRun = openRuns.get(run);
+      if (openRun === undefined)
+        openRuns.set(run, (openRun = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
+      const { table, io: sharedIo } = await openRun;
       const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };
-      await bases.catch((cause: Error) => {
+      await basesStored.catch((cause: Error) => {
         throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
       });
       const { path } = await table['work.workspace']({ ...workspace, ...localFields }, io);
@@ -186,9 +191,9 @@ export async function workFor(
       }
       // Paths into the repository of the run's machine become paths into this machine's repository.
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
-      ids.set(path, id);
+      attemptIds.set(path, id);
       const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);
-      const result = await working.finally(() => ids.delete(path));
+      const result = await working.finally(() => attemptIds.delete(path));
       const transcript = takeTranscript({ ...agent, ...localFields });
       const { fence, base } = workspace;
       const taken = await table['work.take'](
@@ -199,7 +204,7 @@ export async function workFor(
       const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
       const change = await createPack(io, top, taken.commit, [base]);
       const violations = taken.violations.filter(({ rule }) => WORKER_ONLY_RULES.has(rule));
-      line.send(
+      channel.send(
         { do: 'done', id, result, change: taken.commit, violations, printed: printed.length, transcript: transcript.length },
         Buffer.concat([printed, transcript, change]),
       );
@@ -207,15 +212,15 @@ export async function workFor(
     } catch (error) {
       const detail = error instanceof Error ? error.message : String(error);
       const retryable = error instanceof ActivityError && error.retryable;
-      line.send({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
+      channel.send({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
     }
   };
 
-  const agents = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
-  line.send({ do: 'hello', version, places: agents, sandbox, tips, confirms: true });
+  const agentSlots = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
+  channel.send({ do: 'hello', version, places: agentSlots, sandbox, tips, confirms: true });
   await disconnected.promise;
   for (const stop of aborters.values()) stop.abort();
-  for (const host of hosts.values()) await (await host.catch(() => null))?.close();
+  for (const openRun of openRuns.values()) await (await openRun.catch(() => null))?.close();
   await Promise.all(running);
-  for (const run of hosts.keys()) await removeUnrecordedRun(top, run);
+  for (const run of openRuns.keys()) await removeUnrecordedRun(top, run);
 }

@@ -28,7 +28,7 @@ export const MODULES_MAX = 20_000;
 
 const CODE = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 /** Suffixes to try when resolving a specifier, in Node's order first. */
-const ENDINGS = [
+const SUFFIXES = [
   '',
   '.js',
   '.cjs',
@@ -118,7 +118,7 @@ function resolve(
   tracked: ReadonlySet<string>,
   packages: readonly Package[],
 ): readonly string[] | null {
-  const own = packages.find((one) => one.directory === '' || from.startsWith(`${one.directory}/`));
+  const ownPackage = packages.find((one) => one.directory === '' || from.startsWith(`${one.directory}/`));
   if (/^\.{1,2}(?:\/|$)/.test(specifier)) {
     const target = join(parentDirectory(from), specifier);
     if (target === null) return [];
@@ -127,7 +127,7 @@ function resolve(
     // unknown.
     return file !== null ? [file] : /\.[a-z]+$/i.test(target) && !CODE.test(target) ? [] : null;
   }
-  if (specifier.startsWith('#') && own !== undefined) return resolveMapped(own.imports, specifier, own);
+  if (specifier.startsWith('#') && ownPackage !== undefined) return resolveMapped(ownPackage.imports, specifier, ownPackage);
   if (/^[@~]\//.test(specifier)) return null; // a bundler alias
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/');
   const target = packages.find((one) => one.name !== '' && one.name === name);
@@ -146,11 +146,11 @@ function resolve(
   // Returns the tracked file that an import of `path` loads. It tries the suffixes, then the TypeScript source of a `.js` name,
   // then the `main` of a package in that directory.
   function fileAt(path: string): string | null {
-    for (const ending of ENDINGS) if (tracked.has(path + ending)) return path + ending;
+    for (const ending of SUFFIXES) if (tracked.has(path + ending)) return path + ending;
     const source = path.replace(/\.([cm]?)js(x?)$/, '.$1ts$2');
     if (source !== path) for (const one of [source, source.replace(/\.ts$/, '.tsx')]) if (tracked.has(one)) return one;
-    const below = packages.find((one) => one.directory === path);
-    const main = below === undefined ? path : join(path, below.main);
+    const packageAtPath = packages.find((one) => one.directory === path);
+    const main = packageAtPath === undefined ? path : join(path, packageAtPath.main);
     return main === null || main === path ? null : (fileAt(main) ?? fileAt(join(path, 'index.js') ?? ''));
   }
 
@@ -169,14 +169,14 @@ function resolve(
         wildcard = key.slice(before.length, key.length - after.length);
         value = declaredTarget;
       }
-    const files = strings(value).flatMap((one) => fileAt(join(within.directory, one.replaceAll('*', wildcard)) ?? '') ?? []);
+    const files = allStrings(value).flatMap((one) => fileAt(join(within.directory, one.replaceAll('*', wildcard)) ?? '') ?? []);
     return files.length === 0 ? null : [...new Set(files)];
   }
 }
 
-function strings(value: unknown): string[] {
+function allStrings(value: unknown): string[] {
   if (typeof value === 'string') return [value];
-  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(strings) : [];
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(allStrings) : [];
 }
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>
@@ -224,13 +224,15 @@ export function affectedTests(graph: ModuleGraph, tests: readonly string[], chan
   // `certain` are the files that are known to import a changed file. A module with an unresolved import may import one too, so
   // its importers count as well. `why` then names one such module.
   const certain = withImporters(changed);
-  const open = [...graph.modules].filter(([path, node]) => node.open !== '' && !certain.has(path)).map(([path]) => path);
-  const reached = withImporters([...certain, ...open]);
-  const unsure = tests.find((path) => reached.has(path) && !certain.has(path));
-  const seen = tests.filter((path) => reached.has(path));
-  if (unsure === undefined) return { tests: seen, why: '' };
-  const first = open.find((path) => withImporters([path]).has(unsure))!;
-  return { tests: seen, why: `${first}: ${graph.modules.get(first)!.open}, so its tests count as affected` };
+  const unresolvedModules = [...graph.modules]
+    .filter(([path, node]) => node.open !== '' && !certain.has(path))
+    .map(([path]) => path);
+  const reached = withImporters([...certain, ...unresolvedModules]);
+  const uncertainTest = tests.find((path) => reached.has(path) && !certain.has(path));
+  const affected = tests.filter((path) => reached.has(path));
+  if (uncertainTest === undefined) return { tests: affected, why: '' };
+  const first = unresolvedModules.find((path) => withImporters([path]).has(uncertainTest))!;
+  return { tests: affected, why: `${first}: ${graph.modules.get(first)!.open}, so its tests count as affected` };
 }
 
 // ---- commands -----------------------------------------------------------------------------------------------------------
@@ -247,7 +249,7 @@ interface TestCommand {
 }
 
 /** Each runner's options that take a value in the next word. */
-const VALUED: Readonly<Record<Runner, RegExp>> = {
+const OPTIONS_WITH_VALUE: Readonly<Record<Runner, RegExp>> = {
   node: /^(?:-r|--require|--import|--loader|--experimental-loader|--test-reporter|--test-reporter-destination|--test-name-pattern|--test-skip-pattern|--test-concurrency|--test-timeout|-C|--conditions|--env-file|--input-type)$/,
   tap: /^(?:-R|--reporter|-j|--jobs|-t|--timeout|--node-arg|--plugin|--include|--exclude|-x|--before|--after|--coverage-map|--coverage-report)$/,
   borp: /^(?:-c|--concurrency|-t|--timeout|-r|--reporter|-i|--ignore|-p|--pattern|-X|--coverage-exclude|--lines|--branches|--functions|--statements)$/,
@@ -285,21 +287,21 @@ function testCommand(command: string): TestCommand | null {
   if (!isRunner(base)) return null;
   const runner = base as Runner;
   if (runner === 'node' && !rest.includes('--test')) return null;
-  const own: string[] = [first];
+  const runnerWords: string[] = [first];
   const files: string[] = [];
   for (let i = 0; i < rest.length; i += 1) {
     const word = rest[i]!;
     if (word.startsWith('-')) {
       if (isCoverage(word)) continue;
-      own.push(word);
-      if (VALUED[runner].test(word) && rest[i + 1] !== undefined) own.push(rest[(i += 1)]!);
+      runnerWords.push(word);
+      if (OPTIONS_WITH_VALUE[runner].test(word) && rest[i + 1] !== undefined) runnerWords.push(rest[(i += 1)]!);
     } else if (runner === 'vitest' && i === 0 && /^(?:run|watch|dev|bench|related|list)$/.test(word)) {
       if (word !== 'run') return null;
-      own.push(word);
+      runnerWords.push(word);
     } else files.push(word);
   }
-  if (runner === 'vitest' && own[1] !== 'run' && !own.includes('--run')) return null;
-  return { runner, env, words: [...launchers, ...own], files };
+  if (runner === 'vitest' && runnerWords[1] !== 'run' && !runnerWords.includes('--run')) return null;
+  return { runner, env, words: [...launchers, ...runnerWords], files };
 }
 
 /** Splits a command into words and removes the quotes: `a='b c' "d"` gives `a=b c` and `d`. */
@@ -315,20 +317,20 @@ const isCoverage = (word: string): boolean =>
   );
 
 const NODE_DEFAULT = /(?:^|\/)(?:test\/.*|(?:.*[.\-_])?test|test-[^/]*)\.[cm]?[jt]s$/;
-const SUFFIXED = /\.(?:test|spec)\.[cm]?[jt]sx?$/;
+const TEST_OR_SPEC_FILE = /\.(?:test|spec)\.[cm]?[jt]sx?$/;
 /** The files that each runner runs if the command names none. tape has no default. */
-const DEFAULTS: Readonly<Record<Runner, RegExp>> = {
+const DEFAULT_TEST_FILES: Readonly<Record<Runner, RegExp>> = {
   node: NODE_DEFAULT,
   tap: /(?:^|\/)(?:(?:tests?|__tests__)\/.*|(?:.*\.)?(?:tests?|spec))\.(?:[cm]?[jt]s|[jt]sx)$/,
   borp: /(?:^|\/)[^/]*\.test\.[cm]?[jt]s$/,
   mocha: /^test\/[^/]*\.[cm]?js$/,
-  vitest: SUFFIXED,
+  vitest: TEST_OR_SPEC_FILE,
   jest: /(?:^|\/)__tests__\/.*\.[cm]?[jt]sx?$|(?:^|\/)(?:[^/]*\.)?(?:test|spec)\.[cm]?[jt]sx?$/,
   ava: /(?:^|\/)(?:test|(?:test|tests|__tests__)\/(?!.*(?:helpers|fixtures)\/)[^_].*|(?:test-|src\/test-)[^/]*|[^/]*\.test)\.[cm]?js$/,
   tape: /(?!)/,
 };
 /** Directories whose files support tests but are never tests themselves. */
-const SUPPORT = /(?:^|\/)(?:node_modules|fixtures?|__fixtures__|helpers?|__mocks__)\//;
+const SUPPORT_DIRECTORY = /(?:^|\/)(?:node_modules|fixtures?|__fixtures__|helpers?|__mocks__)\//;
 
 /** Returns the test files among `paths` that the check runs, or null if its command cannot be parsed. */
 export function testFiles(
@@ -337,19 +339,23 @@ export function testFiles(
 ): readonly string[] | null {
   const command = testCommand(check.command);
   if (command === null) return null;
-  const below = check.directory === '' ? '' : `${check.directory}/`;
+  const directoryPrefix = check.directory === '' ? '' : `${check.directory}/`;
   const named = command.files.map((file) => file.replace(/^\.\//, '')).filter((file) => !file.startsWith('!'));
-  const wanted =
+  const isSelected =
     named.length === 0
-      ? (path: string): boolean => DEFAULTS[command.runner].test(path) && !SUPPORT.test(path)
-      : (path: string): boolean => named.some((glob) => covers(glob, path, command.runner));
+      ? (path: string): boolean => DEFAULT_TEST_FILES[command.runner].test(path) && !SUPPORT_DIRECTORY.test(path)
+      : (path: string): boolean => named.some((glob) => argumentSelects(glob, path, command.runner));
   return paths.filter(
-    (path) => path.startsWith(below) && CODE.test(path) && !path.endsWith('.d.ts') && wanted(path.slice(below.length)),
+    (path) =>
+      path.startsWith(directoryPrefix) &&
+      CODE.test(path) &&
+      !path.endsWith('.d.ts') &&
+      isSelected(path.slice(directoryPrefix.length)),
   );
 }
 
 /** Whether a command line argument selects `path`. It may be a glob, a directory, a file or, for vitest and jest, a substring. */
-function covers(glob: string, path: string, runner: Runner): boolean {
+function argumentSelects(glob: string, path: string, runner: Runner): boolean {
   if (glob === path) return true;
   if (!/[*?[{]/.test(glob))
     return path.startsWith(`${glob.replace(/\/$/, '')}/`) || (/^(?:vitest|jest)$/.test(runner) && path.includes(glob));
@@ -380,15 +386,15 @@ export interface Narrowing {
 export function narrow(
   check: Pick<work.CheckSpec, 'command' | 'directory'>,
   files: readonly string[] | null,
-  how: Narrowing = {},
+  narrowing: Narrowing = {},
 ): string | null {
   const command = testCommand(check.command);
   if (command === null || files?.length === 0) return null;
-  const below = check.directory === '' ? 0 : check.directory.length + 1;
-  const chosen = files === null ? command.files : files.map((file) => file.slice(below));
+  const prefixLength = check.directory === '' ? 0 : check.directory.length + 1;
+  const chosen = files === null ? command.files : files.map((file) => file.slice(prefixLength));
   const { runner } = command;
-  const extra = [...(how.options ?? [])];
-  if (how.untilFailure === true)
+  const extra = [...(narrowing.options ?? [])];
+  if (narrowing.untilFailure === true)
     extra.push(
       ...((
         { mocha: ['--bail'], vitest: ['--bail=1'], jest: ['--bail'], tap: ['--bail'], ava: ['--fail-fast'] } as Partial<

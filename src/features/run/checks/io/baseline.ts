@@ -32,34 +32,34 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       serial: boolean,
       notes: readonly string[],
     ): Promise<work.BaselineResult> => {
-      const described = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
+      const verdictsWithSpecs = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
       const diagnosis = new Diagnosis(payload, checks, io);
       const unusable: work.UnusableCheck[] = [];
-      const absent: string[] = [];
-      for (const verdict of described) {
+      const setAsideNotes: string[] = [];
+      for (const verdict of verdictsWithSpecs) {
         // An optional check that does not work here is ignored ("set aside") with a note. Any other check is diagnosed, and may
         // be reported as unusable.
-        const note = await setAsideNote(verdict, described, diagnosis, userPath(checks.env));
+        const note = await setAsideNote(verdict, verdictsWithSpecs, diagnosis, userPath(checks.env));
         const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
         if (problem !== null) unusable.push(problem);
-        if (note !== null) absent.push(note);
+        if (note !== null) setAsideNotes.push(note);
       }
       return {
         verdicts: found.map(summarizeVerdict),
-        blob: await io.blobs.put(JSON.stringify(described)),
+        blob: await io.blobs.put(JSON.stringify(verdictsWithSpecs)),
         unstable,
         serial,
-        notes: [...notes, ...absent, ...(await diagnosis.ignoredFileNotes(found))],
-        red: described.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
+        notes: [...notes, ...setAsideNotes, ...(await diagnosis.ignoredFileNotes(found))],
+        red: verdictsWithSpecs.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
         ...(unusable.length === 0 ? {} : { unusable }),
       };
     };
     const keys = await checks.keys(payload, specs, io);
     // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
-    const kept = (await checks.cachedVerdicts(keys, specs)).flatMap((verdict) =>
+    const cachedPasses = (await checks.cachedVerdicts(keys, specs)).flatMap((verdict) =>
       verdict !== null && isClean(verdict) ? [verdict] : [],
     );
-    if (kept.length === specs.length) return buildResult(kept, [], false, []);
+    if (cachedPasses.length === specs.length) return buildResult(cachedPasses, [], false, []);
 
     const began = performance.now();
     const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
@@ -102,42 +102,44 @@ async function measure(
   const [first, second] = await settleBoth([runs.pass('first', specs, true), runs.pass('second', specs)]);
   const notes = [...new Set([...first.notes, ...second.notes])];
   const isOwn = first.problem === null && second.problem === null;
-  const agreed = { verdicts: first.verdicts, unstable: [], serial: false, notes, isOwn };
+  const firstPassResult = { verdicts: first.verdicts, unstable: [], serial: false, notes, isOwn };
   const disagreed = verdictDifferences(first.verdicts, second.verdicts);
   const doubtful = specs.filter(
     (spec, index) =>
       mayBeCausedByLoad(spec, first.verdicts[index]!) ||
       verdictDifferences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
   );
-  if (doubtful.length === 0) return agreed;
+  if (doubtful.length === 0) return firstPassResult;
 
   const last = specs.indexOf(doubtful.at(-1)!);
   // Rerun the doubtful checks, and any earlier check that may build something that they need.
-  const again = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBuild(spec.command)));
-  const before = again.map((spec) => first.verdicts[specs.indexOf(spec)]!);
-  const took = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
-  const both = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
-  if (!hasTimeFor(disagreed.length === 0 ? took : 2 * took)) {
+  const toRerun = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBuild(spec.command)));
+  const before = toRerun.map((spec) => first.verdicts[specs.indexOf(spec)]!);
+  const durationMs = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
+  const merged = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
+  if (!hasTimeFor(disagreed.length === 0 ? durationMs : 2 * durationMs)) {
     if (disagreed.length === 0)
-      return { ...agreed, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
+      return { ...firstPassResult, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
     // There is no time for serial reruns, so treat the results that differed as unstable and add a note.
-    const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
-    const note = `the time limit is too short to rerun the checks one at a time: ${many} that differed between two runs will not count against a change`;
-    return { verdicts: both, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
+    const resultCount = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
+    const note = `the time limit is too short to rerun the checks one at a time: ${resultCount} that differed between two runs will not count against a change`;
+    return { verdicts: merged, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
   }
-  const third = await runs.pass('third', again);
+  const third = await runs.pass('third', toRerun);
   const changed = disagreed.length > 0 ? disagreed : verdictDifferences(before, third.verdicts);
-  if (changed.length === 0) return agreed;
-  const fourth = await runs.pass('fourth', again);
+  if (changed.length === 0) return firstPassResult;
+  const fourth = await runs.pass('fourth', toRerun);
   const unstable = verdictDifferences(third.verdicts, fourth.verdicts);
-  const alone = new Map(third.verdicts.map((verdict, index) => [verdict.check, mergeVerdicts(verdict, fourth.verdicts[index]!)]));
+  const serialVerdicts = new Map(
+    third.verdicts.map((verdict, index) => [verdict.check, mergeVerdicts(verdict, fourth.verdicts[index]!)]),
+  );
   const found =
     disagreed.length > 0
       ? `two runs of the same tree disagreed (${formatNames(changed)})`
       : `checks that failed side by side gave other results alone (${formatNames(changed)})`;
   const conclusion =
     unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
-  const verdicts = both.map((verdict) => alone.get(verdict.check) ?? verdict);
+  const verdicts = merged.map((verdict) => serialVerdicts.get(verdict.check) ?? verdict);
   return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${conclusion}: checks run one at a time`], isOwn };
 }
 
@@ -184,7 +186,7 @@ async function settleBoth<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[
  * Findings of either verdict are kept.
  */
 function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
-  const better = rank(b.status) > rank(a.status) ? b : a;
+  const better = statusRank(b.status) > statusRank(a.status) ? b : a;
   const other = better === a ? b : a;
   const tests =
     better.tests === null || other.tests === null
@@ -195,17 +197,17 @@ function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVe
             .map(([name, state]) => [name, state === 'pass' || other.tests![name] === 'pass' ? 'pass' : state] as const),
         );
   const findings = [...better.findings];
-  const left = new Map<string, number>();
-  for (const finding of findings) left.set(finding, (left.get(finding) ?? 0) + 1);
+  const unmatchedFindings = new Map<string, number>();
+  for (const finding of findings) unmatchedFindings.set(finding, (unmatchedFindings.get(finding) ?? 0) + 1);
   for (const finding of other.findings) {
-    const had = left.get(finding) ?? 0;
-    if (had > 0) left.set(finding, had - 1);
+    const unmatchedCount = unmatchedFindings.get(finding) ?? 0;
+    if (unmatchedCount > 0) unmatchedFindings.set(finding, unmatchedCount - 1);
     else findings.push(finding);
   }
   return { ...better, tests, findings: findings.toSorted() };
 }
 
-function rank(status: work.CheckVerdict['status']): number {
+function statusRank(status: work.CheckVerdict['status']): number {
   return { green: 3, red: 2, 'timed-out': 1, unavailable: 0 }[status];
 }
 

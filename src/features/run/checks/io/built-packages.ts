@@ -29,26 +29,26 @@ const TESTS_READ_MAX = 12;
  */
 export async function packagesToBuild<P extends Buildable>(top: string, tree: Tree, packages: readonly P[]): Promise<P[]> {
   const files = new Set(tree.treeFiles);
-  const wanted = new Set<P>();
-  for (const one of packages) {
-    if (one.scripts.build === undefined) continue;
-    const outputs = one.entries.filter((entry) => {
-      const path = posix.join(one.directory, entry);
+  const toBuild = new Set<P>();
+  for (const pkg of packages) {
+    if (pkg.scripts.build === undefined) continue;
+    const outputs = pkg.entries.filter((entry) => {
+      const path = posix.join(pkg.directory, entry);
       return !entry.startsWith('..') && /\.\w+$/.test(entry) && !files.has(path) && existsSync(join(top, path));
     });
     if (outputs.length === 0) continue;
-    const isNeeded = packages.some((other) => other !== one && other.needs.includes(one.name));
-    if (isNeeded || (await testsLoad(tree, one, outputs))) wanted.add(one);
+    const isNeeded = packages.some((other) => other !== pkg && other.needs.includes(pkg.name));
+    if (isNeeded || (await testsImportOutput(tree, pkg, outputs))) toBuild.add(pkg);
   }
   const ordered: P[] = [];
   const seen = new Set<P>();
-  const visit = (one: P): void => {
-    if (seen.has(one)) return;
-    seen.add(one);
-    for (const other of packages) if (one.needs.includes(other.name)) visit(other);
-    if (wanted.has(one)) ordered.push(one);
+  const visit = (pkg: P): void => {
+    if (seen.has(pkg)) return;
+    seen.add(pkg);
+    for (const other of packages) if (pkg.needs.includes(other.name)) visit(other);
+    if (toBuild.has(pkg)) ordered.push(pkg);
   };
-  for (const one of wanted) visit(one);
+  for (const pkg of toBuild) visit(pkg);
   return ordered;
 }
 
@@ -63,7 +63,7 @@ export function entryPoints({ main, module, types, bin, exports }: Readonly<Reco
 }
 
 /** Whether a test imports the package by its name, its directory or its output directory. */
-async function testsLoad(tree: Tree, { directory, name }: Buildable, outputs: readonly string[]): Promise<boolean> {
+async function testsImportOutput(tree: Tree, { directory, name }: Buildable, outputs: readonly string[]): Promise<boolean> {
   const outputDirectories = outputs.map((entry) => posix.join(directory, entry.split('/')[0]!));
   const tests = tree.treeFiles.filter((path) => (directory === '' || path.startsWith(`${directory}/`)) && TEST_FILE.test(path));
   for (const path of tests.slice(0, TESTS_READ_MAX)) {

@@ -68,9 +68,9 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     const baseline = withSpecs(await readVerdicts(io.blobs, payload.baseline), payload.checks);
     const earlier = baseline[0]?.earlier ?? [];
     // If the run has no checks so far, `firstChecks` looks for any that this change introduces.
-    const known = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
-    const specs = known.length > 0 ? known : await firstChecks(checks, payload, io);
-    const own = taskCheckSpecs(payload);
+    const knownChecks = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
+    const specs = knownChecks.length > 0 ? knownChecks : await firstChecks(checks, payload, io);
+    const taskSpecs = taskCheckSpecs(payload);
     let cachedJudge: Judge | null = null;
     const getJudge = (all: readonly work.CheckSpec[]): Judge =>
       (cachedJudge ??= new Judge(payload, baseline, all.filter(isShared), rules.judge));
@@ -79,13 +79,13 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       checks,
       payload,
       {
-        checks: [...specs, ...own.map(({ spec }) => spec)],
+        checks: [...specs, ...taskSpecs.map(({ spec }) => spec)],
         redetect: true,
         serial: payload.serial,
         unstable: payload.unstable,
         before: (check, all) => getJudge(all).before(check),
         blames: (verdict, all) =>
-          own.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : getJudge(all).blames(verdict),
+          taskSpecs.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : getJudge(all).blames(verdict),
       },
       io,
     );
@@ -104,12 +104,12 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
 
     const shared = verdicts.filter(({ spec }) => isShared(spec));
     const taskVerdicts = verdicts.slice(shared.length);
-    const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...failedAgain(verdict, payload.unstable)]);
+    const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, payload.unstable)]);
     const judge = getJudge(measured.checks);
     const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
     const violations = [
       ...outcome.violations,
-      ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, own[at]!.landed)),
+      ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
     ];
     if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
 
@@ -117,25 +117,25 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       {
         payload,
         compared: outcome.compared,
-        taskChecks: taskVerdicts.filter((_, at) => own[at]!.landed === null),
-        guards: taskVerdicts.filter((_, at) => own[at]!.landed !== null),
+        taskChecks: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null),
+        guards: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed !== null),
         unstable: [...judge.unstable, ...flaky],
         earlier,
       },
       io,
     );
-    const review = bounded([...outcome.review, ...(examined?.review ?? [])]);
+    const review = limitReviewReasons([...outcome.review, ...(examined?.review ?? [])]);
     // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
-    const next = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
+    const nextBaseline = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
     const isSame =
-      isSameBaseline(baseline, next) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
+      isSameBaseline(baseline, nextBaseline) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
     return {
       ...(await buildResult([])),
       ...(review.length === 0 ? {} : { review }),
       ...optionalList('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
       ...optionalList('newTests', examined?.newTests ?? [], VERIFIED_MAX),
       ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
-      ...(isSame ? {} : { next: { blob: await io.blobs.put(JSON.stringify(next)), unusable: outcome.unusable } }),
+      ...(isSame ? {} : { next: { blob: await io.blobs.put(JSON.stringify(nextBaseline)), unusable: outcome.unusable } }),
     };
   };
 }
@@ -175,15 +175,15 @@ function taskCheckSpecs({ taskChecks, guards = [] }: work.CheckPayload): { spec:
 
 function taskCheckViolation({ check, status, cause }: Verdict, landed: string | null): work.Violation[] {
   if (status === 'green') return [];
-  const undone = landed === null ? '' : `; this change would undo task ${landed}, which has landed`;
-  return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undone}` }];
+  const undoWarning = landed === null ? '' : `; this change would undo task ${landed}, which has landed`;
+  return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undoWarning}` }];
 }
 
 /**
  * Lists the checks and tests that were unstable in the baseline and fail on this tree. They do not count against the change, but
  * are reported.
  */
-function failedAgain(verdict: Verdict, unstable: readonly string[]): string[] {
+function unstableFailures(verdict: Verdict, unstable: readonly string[]): string[] {
   if (verdict.status === 'green') return [];
   const { check } = verdict;
   return [check, ...testsInState(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
@@ -218,7 +218,7 @@ function withEarlier(verdicts: readonly VerdictWithSpec[], earlier: readonly Ear
 /** Identifies a static analysis (SARIF) result without its position, so that a baseline stays valid when lines only move. */
 const resultKey = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
 
-function isSameBaseline(baseline: readonly VerdictWithSpec[], next: readonly VerdictWithSpec[]): boolean {
+function isSameBaseline(baseline: readonly VerdictWithSpec[], nextBaseline: readonly VerdictWithSpec[]): boolean {
   const serializeSpecs = (verdicts: readonly VerdictWithSpec[]): string =>
     JSON.stringify(
       verdicts.map(({ spec, earlier, failing, sarif }) => [
@@ -231,10 +231,10 @@ function isSameBaseline(baseline: readonly VerdictWithSpec[], next: readonly Ver
         sarif?.suppressed.map(resultKey),
       ]),
     );
-  return serializeSpecs(baseline) === serializeSpecs(next) && verdictDifferences(baseline, next).length === 0;
+  return serializeSpecs(baseline) === serializeSpecs(nextBaseline) && verdictDifferences(baseline, nextBaseline).length === 0;
 }
 
-function bounded(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
+function limitReviewReasons(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
   return [...new Set(reasons.map(({ kind }) => kind))].flatMap((kind) => {
     const details = reasons.flatMap((reason) => (reason.kind === kind ? [clip(reason.detail)] : []));
     const more = details.length > REASONS_MAX ? [`and ${details.length - REASONS_MAX} more`] : [];

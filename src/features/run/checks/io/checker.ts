@@ -100,7 +100,7 @@ export class Checks {
   readonly options: CheckActivities;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly #cache: VerdictCache;
-  #node: Promise<string> | null = null;
+  #nodeVersionQuery: Promise<string> | null = null;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: CheckActivities) {
@@ -110,7 +110,7 @@ export class Checks {
   }
 
   async keys(target: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<readonly string[]> {
-    const conditions = await this.#conditions(target, io);
+    const conditions = await this.#conditionsHash(target, io);
     return checks.map((check) => checkCacheKey(conditions, check));
   }
 
@@ -140,21 +140,21 @@ export class Checks {
    */
   async measure(target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
     const { wants = () => true } = request;
-    const conditions = await this.#conditions(target, io);
+    const conditions = await this.#conditionsHash(target, io);
     const detections = textCache(this.options.places.verdicts);
     const detectionKey = verdictKey([conditions, 'checks of the tree', JSON.stringify(request.checks)]);
-    const lookUp = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
+    const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
-      const kept = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
-      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: kept[index]! })) };
+      const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
+      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: cached[index]! })) };
     };
     // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached.
     let plan: Plan | null = null;
     if (request.redetect === true && request.checks.some(isDetected)) {
-      const known = await detections.get(detectionKey);
-      if (known !== null) plan = await lookUp(JSON.parse(known) as work.CheckSpec[]);
-    } else plan = await lookUp(request.checks);
+      const cachedDetection = await detections.get(detectionKey);
+      if (cachedDetection !== null) plan = await planFromCache(JSON.parse(cachedDetection) as work.CheckSpec[]);
+    } else plan = await planFromCache(request.checks);
     if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map());
 
     // Detect checks in the checkout that is needed anyway, before dependencies and setup add files to it.
@@ -162,15 +162,15 @@ export class Checks {
       if (plan !== null) return;
       const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this.env);
       await detections.put(detectionKey, JSON.stringify(checks));
-      plan = await lookUp(checks);
+      plan = await planFromCache(checks);
     };
-    const job = async (checkout: Checkout, options: RunCheckOptions, ready: CheckoutStatus): Promise<Measured> => {
+    const job = async (checkout: Checkout, options: RunCheckOptions, status: CheckoutStatus): Promise<Measured> => {
       const { checks, rows } = plan!;
-      if (ready.problem !== null) return { checks, results: [], problem: ready.problem };
+      if (status.problem !== null) return { checks, results: [], problem: status.problem };
       const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
       const last = checks.findLastIndex((check) => missing.has(check));
       const needed = checks.slice(0, last + 1).filter((check) => missing.has(check) || mayBuild(check.command));
-      const verdicts = await runAll(needed, checkout, options, ready);
+      const verdicts = await runAll(needed, checkout, options, status);
       return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])));
     };
     return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
@@ -187,10 +187,10 @@ export class Checks {
     io: ActivityIo,
     onVerdict?: OnVerdict,
   ): Promise<RunChecks> {
-    return this.withCheckout(target, label, io, async (checkout, options, ready) => ({
-      verdicts: await runAll(checks, checkout, options, ready, onVerdict),
-      notes: ready.problem === null ? ready.notes : [...ready.notes, ready.problem.detail],
-      problem: ready.problem,
+    return this.withCheckout(target, label, io, async (checkout, options, status) => ({
+      verdicts: await runAll(checks, checkout, options, status, onVerdict),
+      notes: status.problem === null ? status.notes : [...status.notes, status.problem.detail],
+      problem: status.problem,
     }));
   }
 
@@ -202,7 +202,7 @@ export class Checks {
     target: TreeOfRun,
     label: string,
     io: ActivityIo,
-    job: (checkout: Checkout, options: RunCheckOptions, ready: CheckoutStatus) => Promise<T>,
+    job: (checkout: Checkout, options: RunCheckOptions, status: CheckoutStatus) => Promise<T>,
     inspect?: (directory: string) => Promise<void>,
   ): Promise<T> {
     const { places, passEnv = [] } = this.options;
@@ -214,15 +214,15 @@ export class Checks {
     // Keep the path short, because tools create sockets in TMPDIR and socket paths are limited to 107 bytes.
     const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
     try {
-      await clear(places, checkoutParent, temp); // remove what a crashed earlier execution of this activity left behind
+      await removeDirectories(places, checkoutParent, temp); // remove what a crashed earlier execution of this activity left behind
       mkdirSync(checkoutParent, { recursive: true });
       mkdirSync(temp, { recursive: true, mode: 0o700 });
       const directory = join(realpathSync.native(checkoutParent), 'tree');
       await this.options.checkout(target.tree, directory, io);
       await inspect?.(directory);
-      const running = { exec: io.exec, signal: io.signal, sandbox: target.sandbox, env: this.env, passEnv };
+      const execOptions = { exec: io.exec, signal: io.signal, sandbox: target.sandbox, env: this.env, passEnv };
       const dependencies = await provideDependencies({
-        ...running,
+        ...execOptions,
         clone: directory,
         repository: target.repository,
         prepared: places.prepared,
@@ -231,12 +231,12 @@ export class Checks {
       });
       await copyGrantedFiles(target.repository, directory, this.options.access);
       const checkout: Checkout = { directory, source: target.repository, temp, dependencies };
-      const options: RunCheckOptions = { ...running, blobs: io.blobs };
+      const options: RunCheckOptions = { ...execOptions, blobs: io.blobs };
       const failed = target.setup === null ? null : await setUp(target.setup, checkout, options);
       return await job(checkout, options, { failed, notes: dependencies.notes, problem: dependencies.problem });
     } finally {
       releaseCheckout(join(checkoutParent, 'tree'));
-      await clear(places, checkoutParent, temp);
+      await removeDirectories(places, checkoutParent, temp);
     }
   }
 
@@ -246,21 +246,21 @@ export class Checks {
   }
 
   /** Hashes everything that a verdict depends on, apart from the check itself. */
-  async #conditions(target: TreeOfRun, io: ActivityIo): Promise<string> {
-    const passed = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
+  async #conditionsHash(target: TreeOfRun, io: ActivityIo): Promise<string> {
+    const passedVariables = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
     // Remember Node's version only if the query succeeds, so that an interrupted query is repeated.
-    this.#node ??= this.#nodeVersion(io).catch((error: unknown) => {
-      this.#node = null;
+    this.#nodeVersionQuery ??= this.#nodeVersion(io).catch((error: unknown) => {
+      this.#nodeVersionQuery = null;
       throw error;
     });
     return verdictKey([
       target.tree,
       target.setup,
-      await this.#node,
+      await this.#nodeVersionQuery,
       `${process.platform} ${process.arch}`,
       target.sandbox,
       userPath(this.env),
-      passed,
+      passedVariables,
       ...toolchainSettings(this.env),
       await dependencyStamp(target.repository, this.env),
       JSON.stringify(this.options.access ?? null),
@@ -327,7 +327,7 @@ async function runAll(
 /**
  * Removes the directories, ignoring errors. A leftover directory only wastes disk space, and is removed when old runs are pruned.
  */
-async function clear({ trash }: Places, ...directories: readonly string[]): Promise<void> {
+async function removeDirectories({ trash }: Places, ...directories: readonly string[]): Promise<void> {
   for (const directory of directories) await removeInBackground(directory, trash).catch(() => undefined);
 }
 
@@ -340,7 +340,7 @@ async function setUp(
   const result = await runInCheckout(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
   if (result.ended === 'exit' && result.exitCode === 0) return null;
   const output = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();
-  const how =
+  const failureReason =
     result.ended === 'exit' ? `exit code ${result.exitCode}` : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
-  return notRunVerdict(`setup failed (${how}): ${line}`, output, result.durationMs);
+  return notRunVerdict(`setup failed (${failureReason}): ${line}`, output, result.durationMs);
 }

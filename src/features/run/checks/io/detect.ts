@@ -72,7 +72,7 @@ export async function detectChecks(
   const notes: string[] = [];
   const unavailable: Unavailable[] = [];
   const checks: work.CheckSpec[] = [];
-  const notRun = new SkippedChecks();
+  const skippedChecks = new SkippedChecks();
   // Adds a check under a unique name, unless it is a duplicate or exceeds a limit.
   const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
     if (check.command.length > COMMAND_MAX) {
@@ -120,15 +120,16 @@ export async function detectChecks(
   }
 
   if (config.checks !== undefined) {
-    for (const given of config.checks) {
-      const check = typeof given === 'string' ? { run: given } : given;
+    for (const configured of config.checks) {
+      const check = typeof configured === 'string' ? { run: configured } : configured;
       const directory = (check.directory ?? '').replaceAll(/^\.?\/+|\/+$/g, '').replace(/^\.$/, '');
-      const reported = check.junit !== undefined ? 'tests' : (check.sarif ?? check.sarifLevel) === undefined ? null : 'findings';
+      const kindFromReport =
+        check.junit !== undefined ? 'tests' : (check.sarif ?? check.sarifLevel) === undefined ? null : 'findings';
       add({
         name: check.name ?? check.run,
         command: check.run,
         directory,
-        kind: check.kind ?? reported ?? classifyCommand(check.run, check.name ?? guessPurpose(check.run)),
+        kind: check.kind ?? kindFromReport ?? classifyCommand(check.run, check.name ?? guessPurpose(check.run)),
         source: check.source ?? 'skein.yaml checks',
         ...(check.junit === undefined ? {} : { junit: check.junit }),
         ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
@@ -158,13 +159,13 @@ export async function detectChecks(
       'tox.ini',
       'requirements.txt',
     ]))
-      await pythonChecks(directory);
+      await addPythonChecks(directory);
     if (
       ![...files].some((file) =>
         /(?:^|\/)(?:pytest\.ini|pyproject\.toml|setup\.cfg|setup\.py|tox\.ini|requirements\.txt)$/.test(file),
       )
     )
-      await pythonChecks('');
+      await addPythonChecks('');
     for (const directory of goModules(files))
       if (await requireTool('go', 'go test ./...'))
         add({
@@ -183,21 +184,21 @@ export async function detectChecks(
           kind: 'tests',
           source: pathInDirectory(directory, 'Cargo.toml'),
         });
-    await javaChecks();
-    await targetChecks();
+    await addJavaChecks();
+    await addMakeAndJustChecks();
     await addFurtherChecks({
       tree,
       packages,
       checks,
       notes,
-      notRun,
+      notRun: skippedChecks,
       add,
-      addScript: (one, script) => scripts?.add(one, script, true),
-      runs: (one, script) => scripts?.runs(one, script) ?? false,
-      nameOf: (one, script) => checkLabel(one.directory, `${packageManager?.name} run ${script}`),
-      isInstalled: (tool, directory) => onPath(tool, pathIn(directory, ['node_modules/.bin', '.venv/bin', 'venv/bin'])),
+      addScript: (pkg, script) => scripts?.add(pkg, script, true),
+      runs: (pkg, script) => scripts?.runs(pkg, script) ?? false,
+      nameOf: (pkg, script) => checkLabel(pkg.directory, `${packageManager?.name} run ${script}`),
+      isInstalled: (tool, directory) => onPath(tool, searchPathFor(directory, ['node_modules/.bin', '.venv/bin', 'venv/bin'])),
     });
-    notes.push(...notRun.notes());
+    notes.push(...skippedChecks.notes());
   }
   // Generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
@@ -205,11 +206,11 @@ export async function detectChecks(
   if (checks.length === 0 && unavailable.length === 0) notes.push(NO_CHECKS);
   return { checks, packageManager, setup: config.setup ?? null, unavailable, notes };
 
-  function pathIn(directory: string, bins: readonly string[]): string {
+  function searchPathFor(directory: string, bins: readonly string[]): string {
     return [...bins.flatMap((bin) => [join(top, directory, bin), join(top, bin)]), path].join(delimiter);
   }
 
-  async function javaChecks(): Promise<void> {
+  async function addJavaChecks(): Promise<void> {
     const maven = projectRoots(files, ['pom.xml']);
     for (const directory of maven) {
       // Use Maven's wrapper script `mvnw` only if it has already downloaded Maven. Otherwise it would try to use the network.
@@ -226,22 +227,22 @@ export async function detectChecks(
     }
     for (const directory of projectRoots(files, ['build.gradle', 'build.gradle.kts']))
       if (!maven.includes(directory))
-        notRun.add(
+        skippedChecks.add(
           checkLabel(directory, `${files.has(pathInDirectory(directory, 'gradlew')) ? './gradlew' : 'gradle'} --offline test`),
           'Gradle is not detected',
         );
   }
 
-  async function pythonChecks(directory: string): Promise<void> {
-    const below = [...files].filter((file) => directory === '' || file.startsWith(`${directory}/`));
-    const hasTests = below.some((file) => /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/.test(file));
+  async function addPythonChecks(directory: string): Promise<void> {
+    const filesInDirectory = [...files].filter((file) => directory === '' || file.startsWith(`${directory}/`));
+    const hasTests = filesInDirectory.some((file) => /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/.test(file));
     const isConfigured =
       files.has(pathInDirectory(directory, 'pytest.ini')) ||
       /^\[tool\.pytest/m.test((await tree.readFile(pathInDirectory(directory, 'pyproject.toml'))) ?? '') ||
       /^\[tool:pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'setup.cfg'))) ?? '') ||
       /^\[pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'tox.ini'))) ?? '');
     if (!hasTests && !isConfigured) return;
-    if (!(await onPath('pytest', pathIn(directory, ['.venv/bin', 'venv/bin'])))) {
+    if (!(await onPath('pytest', searchPathFor(directory, ['.venv/bin', 'venv/bin'])))) {
       await requireTool('pytest', checkLabel(directory, 'pytest'));
       return;
     }
@@ -258,7 +259,7 @@ export async function detectChecks(
    * Adds make and just targets only for kinds of check that are still missing, since such targets usually wrap commands that were
    * already detected.
    */
-  async function targetChecks(): Promise<void> {
+  async function addMakeAndJustChecks(): Promise<void> {
     for (const [file, tool] of [
       ['GNUmakefile', 'make'],
       ['makefile', 'make'],
@@ -276,8 +277,9 @@ export async function detectChecks(
       );
       for (const target of targets) {
         const kind = target === 'lint' ? 'findings' : 'tests';
-        const covered = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
-        if (covered.length > 0) notRun.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
+        const sameKindChecks = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
+        if (sameKindChecks.length > 0)
+          skippedChecks.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
         else if (await requireTool(tool, `${tool} ${target}`))
           add({ name: `${tool} ${target}`, command: `${tool} ${target}`, directory: '', kind, source: file });
       }

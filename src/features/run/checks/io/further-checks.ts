@@ -36,11 +36,11 @@ export interface DetectionContext<P extends Scripts> {
   readonly notes: string[];
   readonly notRun: SkippedChecks;
   add(check: Omit<work.CheckSpec, 'timeout'>): void;
-  addScript(one: P, script: string): void;
+  addScript(pkg: P, script: string): void;
   /** Returns a display name such as `npm run lint`, prefixed with the package's directory. */
-  nameOf(one: P, script: string): string;
+  nameOf(pkg: P, script: string): string;
   /** Whether existing checks already run all of this script. */
-  runs(one: P, script: string): boolean;
+  runs(pkg: P, script: string): boolean;
   isInstalled(program: string, directory: string): Promise<boolean>;
 }
 
@@ -73,23 +73,26 @@ export async function addFurtherChecks<P extends Scripts>(context: DetectionCont
   const steps = await workflowSteps(context.tree, context.notes);
   // Add package scripts before workflow commands. A script that a workflow calls then becomes a check under the script's own
   // name, not under the workflow's command line.
-  for (const one of context.packages) {
+  for (const pkg of context.packages) {
     const inCi = new Set(
-      steps.flatMap((step) => (step.directory === one.directory && step.obstacle === '' ? invokedScript(step, one) : [])),
+      steps.flatMap((step) => (step.directory === pkg.directory && step.obstacle === '' ? invokedScript(step, pkg) : [])),
     );
     // Consider scripts that call others last, so that each called script becomes a check under its own name.
-    const size = (script: string): number => expandScript(script, one.scripts, one.directory).parts.length;
-    const candidates = Object.keys(one.scripts).filter((script) => inCi.has(script) || purposeFromName(script) !== null);
-    for (const script of candidates.toSorted((a, b) => size(a) - size(b))) considerScript(context, one, script, inCi.has(script));
+    const commandCount = (script: string): number => expandScript(script, pkg.scripts, pkg.directory).parts.length;
+    const candidates = Object.keys(pkg.scripts).filter((script) => inCi.has(script) || purposeFromName(script) !== null);
+    for (const script of candidates.toSorted((a, b) => commandCount(a) - commandCount(b)))
+      considerScript(context, pkg, script, inCi.has(script));
   }
   const seen = new Set<string>();
   // Now the workflow commands that call no package script. Steps without an obstacle come first, so that they win over
   // duplicates.
   for (const step of steps.toSorted((a, b) => Number(a.obstacle !== '') - Number(b.obstacle !== ''))) {
-    const one = context.packages.find(({ directory }) => directory === step.directory);
-    if (one !== undefined && invokedScript(step, one).length > 0) continue;
-    const bare = withoutLauncher(step.command);
-    for (const command of ((await taskCommands(bare, step.directory, context.tree)) ?? [bare]).map(withoutLauncher)) {
+    const pkg = context.packages.find(({ directory }) => directory === step.directory);
+    if (pkg !== undefined && invokedScript(step, pkg).length > 0) continue;
+    const commandWithoutLauncher = withoutLauncher(step.command);
+    for (const command of (
+      (await taskCommands(commandWithoutLauncher, step.directory, context.tree)) ?? [commandWithoutLauncher]
+    ).map(withoutLauncher)) {
       const key = `${step.directory}\0${command}`;
       if (!seen.has(key)) await considerCommand(context, { ...step, command });
       seen.add(key);
@@ -130,40 +133,40 @@ function invokedScript({ command }: Step, { scripts }: Scripts): string[] {
 }
 
 /** Adds a package script as a check, records why it is not run, or ignores it if it does not look like a check. */
-function considerScript<P extends Scripts>(context: DetectionContext<P>, one: P, script: string, isInCi: boolean): void {
-  if (context.runs(one, script)) return;
-  const commands = expandScript(script, one.scripts, one.directory).parts.map(({ command }) => command);
+function considerScript<P extends Scripts>(context: DetectionContext<P>, pkg: P, script: string, isInCi: boolean): void {
+  if (context.runs(pkg, script)) return;
+  const commands = expandScript(script, pkg.scripts, pkg.directory).parts.map(({ command }) => command);
   const areLinters = commands.length > 0 && commands.every(isLinter);
   const purpose = purposeFromName(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
   // In a workspace, the root's scripts are assumed to cover the members. The exception is a member's type check for which the
   // root has no script of the same name.
   const root = context.packages.find(({ directory }) => directory === '');
-  if (purpose === null || (one.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
+  if (purpose === null || (pkg.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
   // Whether a check of this kind already comes from a script with a standard name: `test`, `check` or `lint`.
-  const hasUsual = (kind: string): boolean =>
+  const hasStandardCheck = (kind: string): boolean =>
     context.checks.some(
       (check) =>
         check.kind === kind &&
         /package\.json scripts\.(?:test|check|lint)$/.test(check.source) &&
-        (check.directory === one.directory || one === root),
+        (check.directory === pkg.directory || pkg === root),
     );
   let reason = '';
-  if (commands.length === 0 && !QUERIES_REGISTRY.test(one.scripts[script]!)) reason = 'writes files';
+  if (commands.length === 0 && !QUERIES_REGISTRY.test(pkg.scripts[script]!)) reason = 'writes files';
   else if (commands.length === 0 || commands.some((command) => NEEDS_NETWORK.test(command))) reason = 'needs the network';
   else if (purpose === 'build') reason = 'only builds';
   else if (NEEDS_SERVICE.test(script)) reason = 'may need a browser or a service';
   else if (purpose === 'tests' && !areLinters) {
     const isTested =
-      hasUsual('tests') ||
+      hasStandardCheck('tests') ||
       (!isInCi &&
         context.checks.some(
-          ({ kind, source }) => kind === 'tests' && source.startsWith(posix.join(one.directory, 'package.json')),
+          ({ kind, source }) => kind === 'tests' && source.startsWith(posix.join(pkg.directory, 'package.json')),
         ));
     if (isTested) reason = ALREADY_TESTED;
     else if (!isInCi && !/^(?:tests?[:_-])?(?:unit|specs?|ci|run)$/.test(script)) reason = 'no CI workflow runs it';
-  } else if (!isInCi && purpose !== 'types' && (!areLinters || hasUsual('findings'))) reason = 'no CI workflow runs it';
-  if (reason === '') context.addScript(one, script);
-  else context.notRun.add(context.nameOf(one, script), reason);
+  } else if (!isInCi && purpose !== 'types' && (!areLinters || hasStandardCheck('findings'))) reason = 'no CI workflow runs it';
+  if (reason === '') context.addScript(pkg, script);
+  else context.notRun.add(context.nameOf(pkg, script), reason);
 }
 
 // ---- commands of workflows --------------------------------------------------------------------------------------------
@@ -206,9 +209,9 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
     text.replaceAll(/ (?:-v+|-q|-B|--(?:verbose|workspace|no-fail-fast|batch-mode|offline|fail-at-end))(?= |$)/g, '');
   if (sameDirectory.some((check) => normalized(check.command) === normalized(command))) return;
   const name = directory === '' ? command : `${directory}: ${command}`;
-  const tool = (text: string): string =>
+  const toolName = (text: string): string =>
     /^(?:(?:cargo|go|ruff|make|just|(?:ba)?sh) )?\S+/.exec(programArgs(text).join(' '))?.[0] ?? '';
-  const needed = /^cargo (clippy|fmt)/.exec(line)?.[0].replace(' ', '-') ?? argv[0]!;
+  const requiredProgram = /^cargo (clippy|fmt)/.exec(line)?.[0].replace(' ', '-') ?? argv[0]!;
   let reason = step.obstacle;
   if (
     isTests &&
@@ -223,8 +226,9 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
   else if (writesFiles(command)) reason ||= 'writes files';
   else if (/^cargo \+| -Z| --target[ =]/.test(command)) reason ||= 'needs another toolchain';
   else if (isTests && NEEDS_SERVICE.test(command)) reason ||= 'may need a browser or a service';
-  else if (sameDirectory.some((check) => tool(check.command) === tool(command))) reason ||= 'another check runs the same tool';
-  else if (wrapped?.isFile !== true && !(await context.isInstalled(needed, directory))) reason ||= 'not installed';
+  else if (sameDirectory.some((check) => toolName(check.command) === toolName(command)))
+    reason ||= 'another check runs the same tool';
+  else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) reason ||= 'not installed';
   if (reason !== '') context.notRun.add(name, reason);
   // `source` identifies a check across changes to the workflow. It includes the tool, so that a step that is changed to run
   // another tool counts as a new check, and not as a regression of the old check.
@@ -234,7 +238,7 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
       command,
       directory,
       kind: isTests ? 'tests' : 'findings',
-      source: `${step.file} ${tool(command)}`.slice(0, 1024),
+      source: `${step.file} ${toolName(command)}`.slice(0, 1024),
       optional: true,
     });
 }

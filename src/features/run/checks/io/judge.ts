@@ -106,15 +106,16 @@ export class Judge {
       if (before !== undefined && isSetAside(before) && !wasUnusable && !this.#mends.has(check)) continue;
       const found = before === undefined ? this.#addedCheckViolations(after) : this.#regressions(before, after);
       const differs = before === undefined || verdictDifferences([before], [after]).length > 0;
-      const isExcused = before?.status === 'green' && found.length === 0;
-      const problem = (wasUnusable || differs) && !isExcused ? await diagnosis.diagnose(after, after.spec) : null;
-      const isNew =
+      const staysPassing = before?.status === 'green' && found.length === 0;
+      const problem = (wasUnusable || differs) && !staysPassing ? await diagnosis.diagnose(after, after.spec) : null;
+      const isNewlyUnusable =
         problem !== null && !wasUnusable && (before === undefined || (await diagnosis.diagnose(before, before.spec)) === null);
       // If only new tests fail, and the cause is Skein's environment (such as the sandbox) rather than the code, the tests may
       // pass for the user. Such a change goes to review instead of being rejected.
-      const isBlocked = isNew && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
-      if (!isBlocked) violations.push(...found);
-      if (problem !== null && (wasUnusable || isNew)) {
+      const isBlockedByEnvironment =
+        isNewlyUnusable && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
+      if (!isBlockedByEnvironment) violations.push(...found);
+      if (problem !== null && (wasUnusable || isNewlyUnusable)) {
         unusable.push(check);
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green')
@@ -126,7 +127,7 @@ export class Judge {
         });
       // A previously unusable check counts as repaired once it gives results, even if some are failures.
       const isRepaired = wasUnusable && problem === null;
-      if (this.#mends.has(check) && !isRepaired) violations.push(...this.#unmended(before, after));
+      if (this.#mends.has(check) && !isRepaired) violations.push(...this.#notFixedViolations(before, after));
     }
     for (const check of this.#mends)
       if (!verdicts.some((verdict) => verdict.check === check))
@@ -146,17 +147,17 @@ export class Judge {
     const found = this.#rule([before], [after], unstable, []);
     if (found.length > 0 || !before.failing?.length || !after.failing?.length || unstable.includes(after.check)) return found;
     // Compare failing tests by name too, because equal counts could hide a new failure behind a fixed one.
-    const named = (verdict: Verdict, others: readonly string[]): Verdict => ({
+    const withTestNames = (verdict: Verdict, others: readonly string[]): Verdict => ({
       ...verdict,
       tests: Object.fromEntries([
         ...others.map((test) => [test, 'pass'] as const),
         ...verdict.failing!.map((test) => [test, 'fail'] as const),
       ]),
     });
-    return this.#rule([named(before, after.failing)], [named(after, [])], unstable, []);
+    return this.#rule([withTestNames(before, after.failing)], [withTestNames(after, [])], unstable, []);
   }
 
-  #unmended(before: VerdictWithSpec | undefined, after: Verdict): readonly work.Violation[] {
+  #notFixedViolations(before: VerdictWithSpec | undefined, after: Verdict): readonly work.Violation[] {
     const all = this.#rule(before === undefined ? [] : [before], [after], this.unstable, [after.check]);
     return all.filter(({ rule }) => rule === 'not-mended');
   }

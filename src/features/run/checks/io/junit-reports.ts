@@ -44,6 +44,12 @@ async function conventionalPatterns(spec: work.CheckSpec, directory: string): Pr
   if (spec.kind !== 'tests') return [];
   const names = await readdir(directory).catch((): string[] => []);
   // The command may name Maven or Gradle even if the build file is not in this directory.
-  const below = /\bmvnw?\b/.test(spec.command) ? ['pom.xml'] : /\bgradlew?\b/.test(spec.command) ? ['build.gradle'] : [];
-  return CONVENTIONS.flatMap(([file, reports]) => ([...names, ...below].some((name) => file.test(name)) ? [reports] : []));
+  const impliedBuildFiles = /\bmvnw?\b/.test(spec.command)
+    ? ['pom.xml']
+    : /\bgradlew?\b/.test(spec.command)
+      ? ['build.gradle']
+      : [];
+  return CONVENTIONS.flatMap(([file, reports]) =>
+    [...names, ...impliedBuildFiles].some((name) => file.test(name)) ? [reports] : [],
+  );
 }

@@ -113,8 +113,9 @@ export async function detectPackageManager(
   const named = /^(npm|pnpm|yarn|bun)@([^+\s]+)/.exec(first.packageManager);
   const locks = LOCKS.filter(([file]) => files.has(pathInDirectory(first.directory, file)));
   const name = named === null ? (locks[0]?.[1] ?? 'npm') : (named[1] as PackageManager['name']);
-  const different = locks.filter(([, other]) => other !== name);
-  if (different.length > 0) notes.push(`${different.map(([file]) => file).join(', ')} does not belong to ${name}, which is used`);
+  const foreignLocks = locks.filter(([, other]) => other !== name);
+  if (foreignLocks.length > 0)
+    notes.push(`${foreignLocks.map(([file]) => file).join(', ')} does not belong to ${name}, which is used`);
   const source = named !== null ? `packageManager: ${named[0]}` : (locks[0]?.[0] ?? 'package.json');
   return { name, version: named?.[2] ?? '', source, found: await onPath(name, path) };
 }
@@ -128,14 +129,14 @@ export function installCommand(manager: PackageManager): string {
 
 /** Returns the first package directory whose dependencies are declared but not installed, or null. */
 export async function findUninstalledPackage(
-  top: string,
+  repository: string,
   packages: readonly Package[],
   files: ReadonlySet<string>,
 ): Promise<string | null> {
   for (const one of packages.filter((each) => !each.member && each.needsInstall)) {
     if (files.has(pathInDirectory(one.directory, '.pnp.cjs'))) continue;
-    const modules = await stat(join(top, one.directory, 'node_modules')).catch(() => null);
-    const pnp = await stat(join(top, one.directory, '.pnp.cjs')).catch(() => null);
+    const modules = await stat(join(repository, one.directory, 'node_modules')).catch(() => null);
+    const pnp = await stat(join(repository, one.directory, '.pnp.cjs')).catch(() => null);
     if (modules === null && pnp === null) return one.directory;
   }
   return null;

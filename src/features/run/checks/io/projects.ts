@@ -13,10 +13,10 @@ export function projectRoots(files: ReadonlySet<string>, names: readonly string[
     )
     .map((file) => (file.includes('/') ? file.slice(0, file.lastIndexOf('/')) : ''))
     .toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1));
-  const tops: string[] = [];
+  const roots: string[] = [];
   for (const directory of found)
-    if (!tops.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) tops.push(directory);
-  return tops.slice(0, PACKAGES_MAX);
+    if (!roots.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) roots.push(directory);
+  return roots.slice(0, PACKAGES_MAX);
 }
 
 /**
@@ -24,17 +24,18 @@ export function projectRoots(files: ReadonlySet<string>, names: readonly string[
  * tests gets its own check.
  */
 export function goModules(files: ReadonlySet<string>): string[] {
-  const tops = projectRoots(files, ['go.mod']);
-  const side = /(?:^|\/)(?:[._][^/]*|node_modules|vendor|testdata|fixtures?|examples?|bench(?:marks?)?|fuzz|tools|hack)\//;
+  const roots = projectRoots(files, ['go.mod']);
+  const auxiliaryDirectory =
+    /(?:^|\/)(?:[._][^/]*|node_modules|vendor|testdata|fixtures?|examples?|bench(?:marks?)?|fuzz|tools|hack)\//;
   const tested = new Set<string>();
   for (const file of files) {
     if (!file.endsWith('_test.go')) continue;
     let directory = file;
     do directory = directory.slice(0, Math.max(0, directory.lastIndexOf('/')));
     while (directory !== '' && !files.has(`${directory}/go.mod`));
-    if (directory !== '' && !side.test(`${directory}/`)) tested.add(directory);
+    if (directory !== '' && !auxiliaryDirectory.test(`${directory}/`)) tested.add(directory);
   }
-  return [...new Set([...tops, ...[...tested].toSorted()])];
+  return [...new Set([...roots, ...[...tested].toSorted()])];
 }
 
 export const pathInDirectory = (directory: string, file: string): string => (directory === '' ? file : `${directory}/${file}`);

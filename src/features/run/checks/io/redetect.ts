@@ -10,14 +10,15 @@ import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 import { WORKFLOW } from './workflows.ts';
 
-/** `SCRIPT`, `OTHER` and the imported `WORKFLOW` match a check's `source`, which says where the check was found. */
-const SCRIPT = /(?:^|\/)package\.json scripts\./;
-const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
+/** `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and the imported `WORKFLOW` match a check's `source`, which says where the check was found. */
+const PACKAGE_SCRIPT_SOURCE = /(?:^|\/)package\.json scripts\./;
+const PROJECT_FILE_SOURCE =
+  /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
 
 /** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
 export function isDetected({ source }: work.CheckSpec): boolean {
-  return SCRIPT.test(source) || OTHER.test(source) || WORKFLOW.test(source);
+  return PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || WORKFLOW.test(source);
 }
 
 /** Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. */
@@ -73,11 +74,11 @@ const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
 /** Maps the name of each check in `earlier` to its successor in `later`. A removed check has no entry. */
 export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
   const found = new Map<string, work.CheckSpec>();
-  const left = [...later];
+  const unmatched = [...later];
   for (const matchKey of MATCH_KEYS)
     for (const check of earlier) {
-      const at = found.has(check.name) ? -1 : left.findIndex((other) => matchKey(other) === matchKey(check));
-      if (at >= 0) found.set(check.name, left.splice(at, 1)[0]!);
+      const at = found.has(check.name) ? -1 : unmatched.findIndex((other) => matchKey(other) === matchKey(check));
+      if (at >= 0) found.set(check.name, unmatched.splice(at, 1)[0]!);
     }
   return found;
 }

@@ -37,22 +37,22 @@ export const UNSTABLE_RUNS_MAX = 5;
  * unstable tests that never passed.
  */
 export async function runChecks(checks: Checks, target: TreeOfRun, request: RetryRequest, io: ActivityIo): Promise<Measured> {
-  const first = await measureForRun(checks, target, request, io);
+  const first = await measureWithFreshFailures(checks, target, request, io);
   const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
   const persistentIn = (verdicts: readonly Verdict[]): string[] =>
     neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
   for (let count = 1; count < UNSTABLE_RUNS_MAX; count += 1) {
-    const doubtful = new Set(
+    const toRerun = new Set(
       [...runs].flatMap(([spec, verdicts]) => {
         const verdict = combineRuns(verdicts);
         if (!request.blames(verdict, first.checks)) return persistentIn(verdicts).length > 0 ? [spec] : [];
         return count <= RETRIES_MAX && mayBeFlaky(spec, verdict) ? [spec] : [];
       }),
     );
-    if (doubtful.size === 0) break;
+    if (toRerun.size === 0) break;
     const again = {
       checks: first.checks,
-      wants: (spec: work.CheckSpec) => doubtful.has(spec),
+      wants: (spec: work.CheckSpec) => toRerun.has(spec),
       serial: request.serial,
       again: true,
     };
@@ -77,7 +77,7 @@ export async function runChecks(checks: Checks, target: TreeOfRun, request: Retr
  * Runs the checks, or takes their verdicts from the cache. A cached failure from a Skein run other than `target.run` is executed
  * again, since its cause may have been transient.
  */
-async function measureForRun(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
+async function measureWithFreshFailures(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
   const found = await checks.measure(target, request, io);
   const isCachedFailure = ({ cached, status }: Verdict): boolean => cached && status !== 'green';
   const stale = found.results.flatMap(({ spec, verdict }) =>
@@ -130,8 +130,8 @@ function neverPassed(runs: readonly Verdict[], before: Verdict | undefined, unst
   const tests = testsInState(first, 'fail').filter(
     (test) => before.tests?.[test] === 'pass' && runs.every((run) => run.tests?.[test] === 'fail'),
   );
-  const whole = before.status === 'green' && before.tests === null ? [first.check] : [];
-  return [...whole, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) => unstable.includes(name));
+  const wholeCheck = before.status === 'green' && before.tests === null ? [first.check] : [];
+  return [...wholeCheck, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) => unstable.includes(name));
 }
 
 function hasUnstableFailure({ check, flaky }: Verdict, unstable: readonly string[]): boolean {

@@ -65,24 +65,24 @@ export function missingProgram({ status, cause }: work.CheckVerdict): string | n
  * the output lines that may indicate a cause outside the code, such as a refused connection.
  */
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
-  const newReports = await watchReports(spec, checkout.directory);
-  const newScan = await watchSarif(spec, checkout);
+  const readNewReports = await watchReports(spec, checkout.directory);
+  const readNewScan = await watchSarif(spec, checkout);
   const result = await runInCheckout(spec.command, spec.directory, checkout, options, spec.timeout);
   const { stdout, stderr } = result;
-  const reading = await parseOutput({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
-  const output = reading.text.trim() === '' ? null : await options.blobs.put(reading.text);
-  const reports = await newReports();
-  const plain =
+  const parsedOutput = await parseOutput({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
+  const output = parsedOutput.text.trim() === '' ? null : await options.blobs.put(parsedOutput.text);
+  const reports = await readNewReports();
+  const baseVerdict =
     reports === null || 'problem' in reports
-      ? await deriveVerdict(spec, result, reading, checkout)
-      : await deriveVerdict(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
+      ? await deriveVerdict(spec, result, parsedOutput, checkout)
+      : await deriveVerdict(spec, { ...result, truncated: false }, { ...parsedOutput, ...reports }, checkout);
   // Test output can contain anything, so a check that runs tests is read as SARIF only if it declares a report.
-  const hasTests = plain.tests !== null || plain.counts !== null;
-  const scan = hasTests && spec.sarif === undefined ? null : await newScan(result);
-  const verdict = scan === null ? plain : withScan(plain, scan);
+  const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
+  const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
+  const verdict = scan === null ? baseVerdict : withScan(baseVerdict, scan);
   if (verdict.status !== 'green') {
-    const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(reading.text) } : {};
-    return { ...verdict, ...failing, output, clues: extractClues(reading.text) };
+    const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
+    return { ...verdict, ...failing, output, clues: extractClues(parsedOutput.text) };
   }
   // Without the expected JUnit report, there is no evidence that the tests ran.
   const missing = reports !== null && 'problem' in reports;
@@ -137,17 +137,17 @@ export async function runInCheckout(
 export async function deriveVerdict(
   spec: Pick<work.CheckSpec, 'name' | 'kind' | 'command' | 'timeout' | 'directory'>,
   result: Pick<ExecResult, 'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'>,
-  reading: ParsedOutput,
+  parsedOutput: ParsedOutput,
   checkout: Pick<Checkout, 'directory'>,
 ): Promise<work.CheckVerdict> {
-  const { text } = reading;
+  const { text } = parsedOutput;
   const verdict = {
     check: spec.name,
     exitCode: result.exitCode,
     // Truncated output has lost test names, so only the summary counts at its end can be trusted.
-    tests: result.truncated ? null : reading.tests,
-    counts: reading.counts,
-    findings: result.truncated || (spec.kind === 'tests' && result.exitCode === 0) ? [] : reading.findings,
+    tests: result.truncated ? null : parsedOutput.tests,
+    counts: parsedOutput.counts,
+    findings: result.truncated || (spec.kind === 'tests' && result.exitCode === 0) ? [] : parsedOutput.findings,
     durationMs: result.durationMs,
     cached: false,
     tail: tail(text),
@@ -208,10 +208,10 @@ async function findStartFailure(
   spec: Pick<work.CheckSpec, 'kind' | 'directory'>,
   exitCode: number | null,
   text: string,
-  named: boolean,
+  hasTestNames: boolean,
   clone: string,
 ): Promise<string | null> {
-  if (named) return null;
+  if (hasTestNames) return null;
   const notFound =
     /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash|env): (?:line )?(?:\d+: )?(?:exec: )?['‘"]?([^\s:'’"]+)['’"]?: (?:command not found|not found|No such file or directory)/.exec(
       text,
@@ -290,11 +290,11 @@ const FAILURES_NAMED = 2;
 function describeFailures(tests: work.CheckVerdict['tests']): string {
   if (!Object.values(tests ?? {}).includes('pass')) return '';
   const failed = Object.entries(tests ?? {}).flatMap(([name, state]) => (state === 'fail' ? [name] : []));
-  const own = failed.filter((name) => !failed.some((other) => other.startsWith(`${name} > `)));
-  const named = own.slice(0, FAILURES_NAMED).map((name) => name.slice(0, 150));
-  return own.length === 0
+  const leafFailures = failed.filter((name) => !failed.some((other) => other.startsWith(`${name} > `)));
+  const named = leafFailures.slice(0, FAILURES_NAMED).map((name) => name.slice(0, 150));
+  return leafFailures.length === 0
     ? ''
-    : `fails: ${named.join('; ')}${own.length > named.length ? `; and ${own.length - named.length} more` : ''}`;
+    : `fails: ${named.join('; ')}${leafFailures.length > named.length ? `; and ${leafFailures.length - named.length} more` : ''}`;
 }
 
 /** Returns the first line that describes an error, for one-line reports. */

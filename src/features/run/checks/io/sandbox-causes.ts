@@ -56,8 +56,8 @@ export function extractClues(output: string): string[] {
  */
 export async function causeOutsideCode(clues: readonly string[], environment: CheckEnvironment): Promise<Cause | null> {
   if (clues.length === 0) return null;
-  for (const find of [localService, readOnlyPath, submodule, ignoredFile, hiddenFile, variable, network]) {
-    const cause = await find(clues, environment);
+  for (const diagnose of [localService, readOnlyPath, emptySubmodule, ignoredFile, hiddenFile, missingVariable, blockedNetwork]) {
+    const cause = await diagnose(clues, environment);
     if (cause !== null) return cause;
   }
   return null;
@@ -94,7 +94,7 @@ async function listeningPorts(): Promise<string[]> {
   return [...new Set([...rows].map((row) => String(Number.parseInt(row[1]!, 16))))];
 }
 
-function network(clues: readonly string[], { sandbox }: CheckEnvironment): Cause | null {
+function blockedNetwork(clues: readonly string[], { sandbox }: CheckEnvironment): Cause | null {
   // Ignore reserved domain names, which tests use to provoke this error on purpose. Also ignore a missing Go module, which has
   // its own diagnosis.
   const line = clues.find(
@@ -123,7 +123,7 @@ function readOnlyPath(clues: readonly string[], { sandbox }: CheckEnvironment): 
 }
 
 /** Detects a missing file in a submodule that the user has checked out. */
-async function submodule(clues: readonly string[], { repository }: CheckEnvironment): Promise<Cause | null> {
+async function emptySubmodule(clues: readonly string[], { repository }: CheckEnvironment): Promise<Cause | null> {
   const modules = await readFile(join(repository, '.gitmodules'), 'utf8').catch(() => '');
   for (const [, path = ''] of modules.matchAll(/^\s*path\s*=\s*(.+?)\s*$/gm)) {
     if (!clues.some((line) => MISSING.test(line) && mentions(line, path))) continue;
@@ -186,7 +186,10 @@ async function hiddenFile(clues: readonly string[], { sandbox }: CheckEnvironmen
 }
 
 /** Detects an unset variable that the user's environment or a git-ignored `.env` file defines. */
-async function variable(clues: readonly string[], { withheld, ignored, repository }: CheckEnvironment): Promise<Cause | null> {
+async function missingVariable(
+  clues: readonly string[],
+  { withheld, ignored, repository }: CheckEnvironment,
+): Promise<Cause | null> {
   const named = new Set(
     clues.flatMap((line) => (UNSET.test(line) ? (line.match(/\b[A-Z][A-Z0-9]*_[A-Z0-9_]+\b|\bPG[A-Z]+\b/g) ?? []) : [])),
   );

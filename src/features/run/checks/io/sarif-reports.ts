@@ -116,11 +116,11 @@ function formatResult({ path, text }: work.ScannerResult, line: string): string 
  */
 async function buildScan(found: readonly SarifResult[], spec: work.CheckSpec, paths: CheckoutPaths): Promise<Scan> {
   const lowest = SARIF_LEVELS.indexOf(spec.sarifLevel ?? 'warning');
-  const counted = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);
+  const relevantResults = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);
   const results: work.ScannerResult[] = [];
   const suppressed: work.ScannerResult[] = [];
-  const byPath = new Map(counted.map(({ path }): [string, SarifResult[]] => [path, []]));
-  for (const one of counted) byPath.get(one.path)!.push(one);
+  const byPath = new Map(relevantResults.map(({ path }): [string, SarifResult[]] => [path, []]));
+  for (const one of relevantResults) byPath.get(one.path)!.push(one);
   // Sort the results, because parallel scanners report them in a different order each time.
   for (const path of [...byPath.keys()].toSorted()) {
     const source = await sourceLines(path, paths.directory);
@@ -177,6 +177,6 @@ function printedReport(stdout: Uint8Array): string {
 
 /** SARIF is UTF-8, but PowerShell redirection writes UTF-16. The byte order mark is dropped. */
 function decode(bytes: Uint8Array): string {
-  const mark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
-  return new TextDecoder(mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes);
+  const byteOrderMark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
+  return new TextDecoder(byteOrderMark === 0xfffe ? 'utf-16le' : byteOrderMark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes);
 }

@@ -65,78 +65,78 @@ export function scriptChecks(
   add: (check: Omit<work.CheckSpec, 'timeout'>) => void,
   unavailable: Unavailable[],
   notes: string[],
-): { add(one: Package, script: string, optional: boolean): void; runs(one: Package, script: string): boolean } {
+): { add(pkg: Package, script: string, optional: boolean): void; runs(pkg: Package, script: string): boolean } {
   // The scripts added so far, as `directory/script`, and their commands, as `directory\0command`.
-  const taken = new Set<string>();
-  const root = packages.find((one) => one.directory === '');
+  const added = new Set<string>();
+  const root = packages.find((pkg) => pkg.directory === '');
   const rootTest = root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
   // Build first, since type checks and tests both need the output. Turborepo and Nx build what a task needs themselves.
   if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
-  else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const one of built) addScript(one, 'build');
-  for (const row of SCRIPTS) {
-    const covered = root === undefined ? null : coveredBy(root, row);
-    for (const one of packages) {
-      if (one.member && covered !== null) continue;
-      const script = findScript(one, row);
-      if (script !== undefined) addScript(one, script, STYLE_SCRIPT.test(script));
+  else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const pkg of built) addScript(pkg, 'build');
+  for (const scriptNames of SCRIPTS) {
+    const covered = root === undefined ? null : coveredBy(root, scriptNames);
+    for (const pkg of packages) {
+      if (pkg.member && covered !== null) continue;
+      const script = findScript(pkg, scriptNames);
+      if (script !== undefined) addScript(pkg, script, STYLE_SCRIPT.test(script));
     }
   }
   // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
-  for (const one of packages) {
-    const build = one.scripts.build ?? '';
-    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(one, SCRIPTS[0]!) === undefined)
-      addScript(one, 'build');
+  for (const pkg of packages) {
+    const build = pkg.scripts.build ?? '';
+    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(pkg, SCRIPTS[0]!) === undefined)
+      addScript(pkg, 'build');
   }
 
   return {
     add: addScript,
-    runs(one, script) {
-      const { parts } = expandScript(script, one.scripts, one.directory);
-      const isTaken = ({ directory, command }: Part): boolean => taken.has(`${directory}\0${command}`);
-      return taken.has(pathInDirectory(one.directory, script)) || (parts.length > 0 && parts.every(isTaken));
+    runs(pkg, script) {
+      const { parts } = expandScript(script, pkg.scripts, pkg.directory);
+      const isAdded = ({ directory, command }: Part): boolean => added.has(`${directory}\0${command}`);
+      return added.has(pathInDirectory(pkg.directory, script)) || (parts.length > 0 && parts.every(isAdded));
     },
   };
 
-  function addScript(one: Package, script: string, optional = false): void {
-    taken.add(pathInDirectory(one.directory, script));
-    const line = one.scripts[script]!;
-    const full = checkLabel(one.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
+  function addScript(pkg: Package, script: string, optional = false): void {
+    added.add(pathInDirectory(pkg.directory, script));
+    const line = pkg.scripts[script]!;
+    const scriptLabel = checkLabel(pkg.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
     if (isPlaceholder(line)) {
-      notes.push(`${full} is the placeholder that says "no test specified": it counts as no tests`);
+      notes.push(`${scriptLabel} is the placeholder that says "no test specified": it counts as no tests`);
       return;
     }
-    const source = `${pathInDirectory(one.directory, 'package.json')} scripts.${script}`;
+    const source = `${pathInDirectory(pkg.directory, 'package.json')} scripts.${script}`;
     // With Yarn Plug'n'Play, only Yarn can locate the installed tools, so the script is run whole.
     if (files.has('.pnp.cjs')) {
       add({
-        name: full,
+        name: scriptLabel,
         command: `yarn run ${script}`,
-        directory: one.directory,
+        directory: pkg.directory,
         kind: classifyCommand(line, script),
         source,
         ...(optional ? { optional } : {}),
       });
       return;
     }
-    const expansion = expandScript(script, one.scripts, one.directory);
-    for (const note of expansion.notes) notes.push(`${full}: ${note}`);
+    const expansion = expandScript(script, pkg.scripts, pkg.directory);
+    for (const note of expansion.notes) notes.push(`${scriptLabel}: ${note}`);
     for (const part of expansion.parts) {
       if (NON_CHECK_SCRIPT.test(part.script) && part.script !== script) continue;
-      taken.add(`${part.directory}\0${part.command}`);
+      added.add(`${part.directory}\0${part.command}`);
       const oneShot = toOneShotCommand(part.command, nameTests);
       if (oneShot === null) {
         unavailable.push({
-          check: full,
+          check: scriptLabel,
           cause: `\`${part.command}\` runs a server or watcher and never exits`,
           todo: 'name a command that exits under checks: in skein.yaml',
         });
         continue;
       }
-      if (oneShot.note !== '') notes.push(`${full}: ${oneShot.note}`);
-      const whole = expansion.parts.length === 1 && splitChain(line)?.length === 1;
+      if (oneShot.note !== '') notes.push(`${scriptLabel}: ${oneShot.note}`);
+      const isWholeScript = expansion.parts.length === 1 && splitChain(line)?.length === 1;
       const needsPackageManager = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
       add({
-        name: whole ? full : checkLabel(one.directory, partName(part, expansion.parts, manager.name)),
+        name: isWholeScript ? scriptLabel : checkLabel(pkg.directory, partName(part, expansion.parts, manager.name)),
         command: needsPackageManager ? `${manager.name} run ${part.script}` : oneShot.command,
         directory: part.directory,
         kind: classifyCommand(part.command, part.script),
@@ -154,9 +154,9 @@ export function scriptChecks(
  */
 function partName(part: Part, all: readonly Part[], manager: string): string {
   if (part.command.startsWith(`${manager} `)) return part.command;
-  const bare = ({ command }: Part): string => command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
-  const short = bare(part);
-  const isUnique = !all.some((other) => other !== part && other.script === part.script && bare(other) === short);
+  const withoutOptions = ({ command }: Part): string => command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
+  const short = withoutOptions(part);
+  const isUnique = !all.some((other) => other !== part && other.script === part.script && withoutOptions(other) === short);
   if (isUnique && short === part.script) return short;
   return `${part.script}: ${isUnique ? short : part.command}`;
 }
@@ -165,16 +165,16 @@ function partName(part: Part, all: readonly Part[], manager: string): string {
  * Returns the first script of the row that the package has. `types` counts only with `--noEmit`, since it may otherwise write
  * declarations.
  */
-function findScript({ scripts }: Package, row: readonly string[]): string | undefined {
-  return row.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
+function findScript({ scripts }: Package, scriptNames: readonly string[]): string | undefined {
+  return scriptNames.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
 }
 
 /**
- * Returns the name of the root package's script from `row` if that script also checks the workspace's packages. Returns null if
+ * Returns the name of the root package's script from `scriptNames` if that script also checks the workspace's packages. Returns null if
  * the packages have to be checked individually.
  */
-function coveredBy(root: Package, row: readonly string[]): string | null {
-  const script = findScript(root, row);
+function coveredBy(root: Package, scriptNames: readonly string[]): string | null {
+  const script = findScript(root, scriptNames);
   if (script === undefined || isPlaceholder(root.scripts[script]!)) return null;
   const parts = expandScript(script, root.scripts, '').parts;
   return parts.some((part) => VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(programArgs(part.command)[0] ?? ''))

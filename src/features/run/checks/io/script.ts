@@ -106,7 +106,7 @@ const STATEFUL = /^(?:export|set|unset|source|\.|eval|exit|alias|trap|ulimit|uma
 export function expandScript(name: string, scripts: Readonly<Record<string, string>>, directory: string): Expansion {
   const notes: string[] = [];
   let calls = 0;
-  const parts = run(name, [], directory);
+  const parts = expandWithHooks(name, [], directory);
   const seen = new Set<string>();
   return {
     parts: parts.filter((part) => {
@@ -118,36 +118,36 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
 
   // Expands a script with its pre and post scripts. `path` lists the scripts being expanded, which prevents cycles, and `at` is
   // the working directory.
-  function run(script: string, path: readonly string[], at: string): Part[] {
+  function expandWithHooks(script: string, callStack: readonly string[], at: string): Part[] {
     const found: Part[] = [];
     for (const step of [`pre${script}`, script, `post${script}`]) {
       const line = scripts[step];
       if (line === undefined) continue;
       if (step !== script) notes.push(`${step} runs with ${script}`);
-      found.push(...chain(line, step, [...path, step], at));
+      found.push(...expandLine(line, step, [...callStack, step], at));
     }
     return found;
   }
 
   // Expands the command line of one script. Follows `cd` and calls of other scripts, and leaves out commands that only print,
   // write files or query a registry. A line that cannot be split safely is returned as a single part.
-  function chain(line: string, script: string, path: readonly string[], at: string): Part[] {
+  function expandLine(line: string, script: string, callStack: readonly string[], at: string): Part[] {
     const whole: Part[] = [{ command: line.trim(), directory: at, script }];
     const split = splitChain(line);
     if (split === null || split.some((part) => STATEFUL.test(part)) || /\bnpm_|\bINIT_CWD\b/.test(line)) return whole;
     const found: Part[] = [];
     let cwd = at;
-    for (const part of split.flatMap((each) => expandPatterns(each, path))) {
-      const moved = /^cd\s+(["']?)([\w@./-]+)\1$/.exec(part);
-      if (moved !== null) {
-        const next = join(cwd, moved[2]!);
+    for (const part of split.flatMap((each) => expandPatterns(each, callStack))) {
+      const cdMatch = /^cd\s+(["']?)([\w@./-]+)\1$/.exec(part);
+      if (cdMatch !== null) {
+        const next = join(cwd, cdMatch[2]!);
         if (next === null) return whole;
         cwd = next;
         continue;
       }
       if (/^(?:echo\s[^$]*|true|:|date|pwd|clear|(?:node|npm) (?:-v|--version))$/.test(part)) continue;
       const nested = cwd === at ? calledScript(part) : null;
-      if (nested === null || path.includes(nested) || path.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
+      if (nested === null || callStack.includes(nested) || callStack.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
         if (writesFiles(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
         else if (QUERIES_REGISTRY.test(part))
           notes.push(`left out of ${script}, it contacts a registry, and checks have no network: ${part}`);
@@ -155,16 +155,16 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
       } else if (NON_CHECK_SCRIPT.test(nested)) {
         notes.push(`left out of ${script}, it writes files or never exits: ${part}`);
       } else {
-        found.push(...run(nested, path, cwd));
+        found.push(...expandWithHooks(nested, callStack, cwd));
       }
     }
     return found;
   }
 
   /** Expands `run-s lint test:*` and `pnpm run /^test:/` to one call per script. Any other part is returned unchanged. */
-  function expandPatterns(part: string, path: readonly string[]): string[] {
+  function expandPatterns(part: string, callStack: readonly string[]): string[] {
     const [tool = '', ...rest] = words(part);
-    const names = Object.keys(scripts).filter((each) => !path.includes(each));
+    const names = Object.keys(scripts).filter((each) => !callStack.includes(each));
     // Support only prefix patterns, so that a regular expression from the repository is never compiled.
     const prefix =
       tool === 'pnpm' && rest.length === 2 && rest[0] === 'run'
@@ -190,10 +190,10 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     const match =
       /^(npm|pnpm|yarn|bun)\s+(?:(?:run|run-script)\s+)?(?:(?:-s|--silent)\s+)?([\w:.@/-]+)(?:\s+(?:-s|--silent))?$/.exec(part);
     if (match === null) return null;
-    const asked = match[2] === 't' ? 'test' : match[2]!;
-    if (match[1] === 'npm' && !/\srun/.test(part) && asked !== 'test') return null;
+    const scriptName = match[2] === 't' ? 'test' : match[2]!;
+    if (match[1] === 'npm' && !/\srun/.test(part) && scriptName !== 'test') return null;
     if (match[1] === 'bun' && !/\srun/.test(part)) return null;
-    return scripts[asked] === undefined ? null : asked;
+    return scripts[scriptName] === undefined ? null : scriptName;
   }
 }
 
@@ -227,29 +227,30 @@ export function toOneShotCommand(
   if (splitChain(command)?.length !== 1) return { command, note: '' };
   const [name = '', ...rest] = programArgs(command);
   const without = (pattern: RegExp): string => command.replaceAll(pattern, '$1').trim();
-  let next = command;
+  let rewritten = command;
   switch (name) {
     case 'vitest': {
       const subcommand = rest[0] ?? '';
-      next = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
-      if (subcommand === 'watch' || subcommand === 'dev') next = next.replace(/\bvitest\s+(?:watch|dev)\b/, 'vitest run');
+      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      if (subcommand === 'watch' || subcommand === 'dev')
+        rewritten = rewritten.replace(/\bvitest\s+(?:watch|dev)\b/, 'vitest run');
       else if (!/^(?:run|bench|list|related|init)$/.test(subcommand) && !rest.includes('--run'))
-        next = next.replace(/\bvitest\b/, 'vitest run');
-      if (nameTests && !/--reporter/.test(next) && subcommand !== 'bench') next = `${next} --reporter=verbose`;
+        rewritten = rewritten.replace(/\bvitest\b/, 'vitest run');
+      if (nameTests && !/--reporter/.test(rewritten) && subcommand !== 'bench') rewritten = `${rewritten} --reporter=verbose`;
       break;
     }
     case 'jest':
-      next = without(/(\s)--watch(?:All)?(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
-      if (nameTests && !/--verbose|--reporters/.test(next)) next = `${next} --verbose`;
+      rewritten = without(/(\s)--watch(?:All)?(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      if (nameTests && !/--verbose|--reporters/.test(rewritten)) rewritten = `${rewritten} --verbose`;
       break;
     case 'tsc':
     case 'vue-tsc':
     case 'ava':
     case 'mocha':
-      next = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
       break;
     case 'node':
-      next = without(/(\s)--watch(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      rewritten = without(/(\s)--watch(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
       break;
     case 'pnpm':
       // By default pnpm stops at the first failing package, which would hide the tests of later ones.
@@ -258,14 +259,14 @@ export function toOneShotCommand(
         /\stest\b/.test(command) &&
         !command.includes('bail')
       )
-        next = command.replace(/\bpnpm\b/, 'pnpm --no-bail');
+        rewritten = command.replace(/\bpnpm\b/, 'pnpm --no-bail');
       break;
     case 'karma':
-      if (rest[0] === 'start' && !/--single-run/.test(command)) next = `${command} --single-run`;
+      if (rest[0] === 'start' && !/--single-run/.test(command)) rewritten = `${command} --single-run`;
       break;
     case 'ng':
       if (rest[0] === 'serve') return null;
-      if (rest[0] === 'test' && !/--watch/.test(command)) next = `${command} --watch=false`;
+      if (rest[0] === 'test' && !/--watch/.test(command)) rewritten = `${command} --watch=false`;
       break;
     case 'nodemon':
     case 'webpack-dev-server':
@@ -278,13 +279,13 @@ export function toOneShotCommand(
     case 'rollup':
       if (/^(?:serve|dev|start|watch|preview)$/.test(rest[0] ?? (name === 'vite' ? 'dev' : ''))) return null;
       if (name === 'vite' && (rest[0] ?? '-').startsWith('-')) return null;
-      next = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
+      rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
       break;
     default:
       break;
   }
-  const isSame = next.replace(/ --(?:reporter=)?verbose$/, '') === command;
-  return { command: next, note: isSame ? '' : `\`${command}\` is run as \`${next}\`` };
+  const isSame = rewritten.replace(/ --(?:reporter=)?verbose$/, '') === command;
+  return { command: rewritten, note: isSame ? '' : `\`${command}\` is run as \`${rewritten}\`` };
 }
 
 const RUNNERS =

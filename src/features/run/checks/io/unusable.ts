@@ -58,13 +58,13 @@ export class Diagnosis {
 
   /** Returns a note about git-ignored files that the failing checks may need, even if their output names none. */
   async ignoredFileNotes(verdicts: readonly Verdict[]): Promise<string[]> {
-    const bad = verdicts.filter((verdict) => verdict.status !== 'green');
-    if (bad.length === 0) return [];
+    const failed = verdicts.filter((verdict) => verdict.status !== 'green');
+    if (failed.length === 0) return [];
     const ignored = await this.#ignoredFiles();
-    const output = bad.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
+    const output = failed.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
     const named = ignored.filter((file) => output.includes(file.path.replace(/\/$/, '')));
     const text = formatMissingFilesHint(named.length > 0 ? named : ignored);
-    return text === '' ? [] : [`${bad.map((verdict) => verdict.check).join(', ')}: failed in a fresh clone; ${text}`];
+    return text === '' ? [] : [`${failed.map((verdict) => verdict.check).join(', ')}: failed in a fresh clone; ${text}`];
   }
 
   #ignoredFiles(): Promise<readonly IgnoredFile[]> {
@@ -90,7 +90,7 @@ export async function absentLinter(
   if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
     return null;
   const isInstalled = isAbsolute(program) ? existsSync(program) : await onPath(program, path);
-  return isTested(all) && !isInstalled ? program : null;
+  return hasUsableTests(all) && !isInstalled ? program : null;
 }
 
 /**
@@ -115,7 +115,7 @@ export async function setAsideNote(
 ): Promise<string | null> {
   const linter = await absentLinter(verdict, all, path);
   if (linter !== null) return `${verdict.check} does not judge changes in this run: ${linter} is not installed`;
-  if (!isSetAside(verdict) || !(isCiLinter(verdict.spec) || isTested(all))) return null;
+  if (!isSetAside(verdict) || !(isCiLinter(verdict.spec) || hasUsableTests(all))) return null;
   const problem = await diagnosis.diagnose(verdict, verdict.spec);
   const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
   return `${verdict.check} does not judge changes until it passes. ${why}`;
@@ -124,7 +124,7 @@ export async function setAsideNote(
 const isCiLinter = ({ source, kind }: work.CheckSpec): boolean => WORKFLOW.test(source) && kind !== 'tests';
 
 /** Whether at least one test check has results that can be compared. */
-function isTested(all: readonly VerdictWithSpec[]): boolean {
+function hasUsableTests(all: readonly VerdictWithSpec[]): boolean {
   return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
 }
 

@@ -94,12 +94,12 @@ export function verdictDifferences(a: readonly work.CheckVerdict[], b: readonly 
             (name) => one.tests![name] !== other.tests![name],
           );
     found.push(...names.map((name) => `${one.check}: ${name}`));
-    const whole =
+    const checkDiffers =
       one.status !== other.status ||
       (one.tests === null) !== (other.tests === null) ||
       JSON.stringify(one.counts) !== JSON.stringify(other.counts) ||
       one.findings.join('\n') !== other.findings.join('\n');
-    if (names.length === 0 && whole) found.push(one.check);
+    if (names.length === 0 && checkDiffers) found.push(one.check);
   }
   return found;
 }

@@ -50,7 +50,7 @@ export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]
  */
 function actionSteps(file: string, workflow: Table): Step[] {
   const { on } = workflow;
-  const events = typeof on === 'string' || Array.isArray(on) ? texts(on) : Object.keys(table(on));
+  const events = typeof on === 'string' || Array.isArray(on) ? toStrings(on) : Object.keys(table(on));
   const push = table(table(on).push);
   const onlyTags = push.tags !== undefined && push.branches === undefined;
   if (!events.some((event) => ON_CHANGE.test(event) && !(event === 'push' && onlyTags))) return [];
@@ -59,19 +59,21 @@ function actionSteps(file: string, workflow: Table): Step[] {
     const job = table(value);
     if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
     return (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
-      const script = typeof step.run === 'string' ? step.run : ACTIONS[texts(step.uses)[0]?.split('@')[0] ?? ''];
+      const script = typeof step.run === 'string' ? step.run : ACTIONS[toStrings(step.uses)[0]?.split('@')[0] ?? ''];
       if (typeof script !== 'string') return [];
       const run = { ...table(table(workflow.defaults).run), ...table(table(job.defaults).run), ...step };
       const obstacle = firstObstacle({
         'needs secrets': /\bsecrets\.|github\.token/.test(JSON.stringify([script, step.env, job.env])),
         'needs a service': job.services !== undefined,
         'may fail in CI': step['continue-on-error'] === true || job['continue-on-error'] === true,
-        'runs on another system': /^(?:windows|macos)/i.test(texts(job['runs-on']).join()),
-        'runs only under a condition': texts(step.if).some((condition) => /matrix\.|runner\.os|failure\(|refs\//.test(condition)),
-        "depends on CI's shell or variables": !/^(?:ba)?sh\b/.test(texts(run.shell)[0] ?? 'sh'),
+        'runs on another system': /^(?:windows|macos)/i.test(toStrings(job['runs-on']).join()),
+        'runs only under a condition': toStrings(step.if).some((condition) =>
+          /matrix\.|runner\.os|failure\(|refs\//.test(condition),
+        ),
+        "depends on CI's shell or variables": !/^(?:ba)?sh\b/.test(toStrings(run.shell)[0] ?? 'sh'),
       });
-      const directory = texts(run['working-directory'])[0] ?? '';
-      return variants(script, table(table(job.strategy).matrix)).flatMap((text) =>
+      const directory = toStrings(run['working-directory'])[0] ?? '';
+      return expandMatrix(script, table(table(job.strategy).matrix)).flatMap((text) =>
         splitSteps(text, { file, directory, obstacle }),
       );
     });
@@ -81,7 +83,7 @@ function actionSteps(file: string, workflow: Table): Step[] {
 function gitlabSteps(file: string, workflow: Table): Step[] {
   return Object.entries(workflow).flatMap(([id, value]) => {
     const job = table(value);
-    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${texts(job.stage).join()}`) || job.environment !== undefined)
+    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${toStrings(job.stage).join()}`) || job.environment !== undefined)
       return [];
     const obstacle = firstObstacle({
       'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
@@ -89,7 +91,7 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
       'may fail in CI': job.allow_failure === true,
       'runs only under a condition': job.when === 'manual',
     });
-    return splitSteps(texts(job.script).join('\n'), { file, directory: '', obstacle });
+    return splitSteps(toStrings(job.script).join('\n'), { file, directory: '', obstacle });
   });
 }
 
@@ -97,12 +99,12 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
  * Expands a script such as `npm run ${{ matrix.task }}` once per value of the matrix variable, if the variable's name suggests
  * that it selects a task. A Python version option is dropped, since the user's version is used.
  */
-function variants(script: string, matrix: Table): string[] {
+function expandMatrix(script: string, matrix: Table): string[] {
   const text = script.replaceAll(/ (?:--python|-p)[ =]\$\{\{[^}]*\}\}/g, '');
   const [expression, key] = /\$\{\{\s*matrix\.([\w-]+)\s*\}\}/.exec(text) ?? [];
   if (expression === undefined || !/task|script|command|cmd|check|target|tox/i.test(key!)) return [text];
   const included = Array.isArray(matrix.include) ? matrix.include.map((row) => table(row)[key!]) : [];
-  const values = [...new Set(texts([matrix[key!], included]))];
+  const values = [...new Set(toStrings([matrix[key!], included]))];
   if (values.length === 0 || values.length > VARIANTS_MAX) return [text];
   return values.map((value) => text.replaceAll(expression, () => value));
 }
@@ -118,15 +120,15 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
   for (const line of lines.map((each) => each.replace(/(?:^|\s)#[^'"]*$/, '').trim())) {
     if (line === '' || line.startsWith('#')) continue;
     for (const command of splitChain(line) ?? [line]) {
-      const moved = /^cd\s+(\S+)$/.exec(command)?.[1];
-      if (moved !== undefined) directory = moved.startsWith('/') ? moved : posix.join(directory, moved);
+      const cdTarget = /^cd\s+(\S+)$/.exec(command)?.[1];
+      if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
       const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
       if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) obstacle ||= "depends on CI's shell or variables";
-      if (moved === undefined) steps.push({ file: start.file, command, directory: normalized, obstacle });
+      if (cdTarget === undefined) steps.push({ file: start.file, command, directory: normalized, obstacle });
     }
   }
   return steps;
 }
 
 const firstObstacle = (facts: Readonly<Record<string, boolean>>): string => Object.keys(facts).find((key) => facts[key]) ?? '';
-const texts = (value: unknown): string[] => [value].flat(3).filter((each) => typeof each === 'string');
+const toStrings = (value: unknown): string[] => [value].flat(3).filter((each) => typeof each === 'string');

@@ -64,11 +64,11 @@ export class Attempts {
     const { edit = null } = task;
     const merged = task.merge?.prepared;
     const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
-    const before = task.attempts.at(-1);
-    const resumed = before?.resumable === true ? before : null;
+    const previousAttempt = task.attempts.at(-1);
+    const resumed = previousAttempt?.resumable === true ? previousAttempt : null;
     // The commit whose edits the workspace starts with, or null for a clean tree.
     const from = (edit ?? resumed ?? again)?.change ?? merged?.start ?? null;
-    const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : before?.baseline;
+    const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : previousAttempt?.baseline;
     const attempt = {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
@@ -78,9 +78,11 @@ export class Attempts {
     };
     // Keep the agent's session if the same agent continues its own work. Also keep it for the first attempt of a follow-up task
     // and after an automatic merge, where the session comes from the original task.
-    const continues = (resumed !== null || (tier === 2 && !hasRivals)) && before?.agent === agent;
+    const continuesOwnWork = (resumed !== null || (tier === 2 && !hasRivals)) && previousAttempt?.agent === agent;
     const session =
-      continues || (before === undefined ? task.follows !== undefined : before.automatic === true) ? task.session : null;
+      continuesOwnWork || (previousAttempt === undefined ? task.follows !== undefined : previousAttempt.automatic === true)
+        ? task.session
+        : null;
     const attempts = [...compactAttempts(task), attempt];
     const next: work.TaskRecord = {
       ...task,
@@ -226,8 +228,8 @@ export class Attempts {
       // The agent's work is paid for and still in its workspace, so keep it to be collected later.
       if (this.#state.active.cancelling) return this.#state.putTask({ ...task, state: 'ready' });
       const errors = task.errors + 1;
-      const again = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
-      if (again && errors < ERRORS_MAX) return this.take({ ...task, errors });
+      const shouldRetry = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
+      if (shouldRetry && errors < ERRORS_MAX) return this.take({ ...task, errors });
       return lastAttempt(task).resumable === true ? this.#onInterruptedEditsCollected(task, null) : this.#abandon(task, outcome);
     }
     if (lastAttempt(task).resumable === true) return this.#onInterruptedEditsCollected(task, outcome.value);
@@ -239,20 +241,20 @@ export class Attempts {
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
     const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
-    const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
+    const screeningHolds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
     // If the agent's last message admits to unfinished work, hold the change. This applies only to user-written (`given`) tasks,
     // because a goal evaluates its own tasks.
     const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
-    const review = boundedReasons([...holds, ...admissions, ...(outcome.value.review ?? [])]);
+    const review = boundedReasons([...screeningHolds, ...admissions, ...(outcome.value.review ?? [])]);
     // A change that is ranked automatically (`competes`) cannot wait for a person, so its review reasons reject it unless they
     // are allowed.
-    const unattended = this.#state.competes(task)
+    const disallowedReasons = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
-    const screened = [...outcome.value.violations, ...asViolations(unattended)];
+    const screened = [...outcome.value.violations, ...asViolations(disallowedReasons)];
     // If the agent failed, its failure explains more than the empty diff does.
-    const found = attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
-    const violations = [...attempt.violations, ...found].slice(0, VIOLATIONS_MAX);
+    const diffViolations = attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
+    const violations = [...attempt.violations, ...diffViolations].slice(0, VIOLATIONS_MAX);
     const taken: work.AttemptRecord = {
       ...attempt,
       // A change with a secret must not appear in reports or be the start of a retry.
@@ -274,8 +276,8 @@ export class Attempts {
     if (allowsEmptyChange(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
       return this.#retries.noChangeFound(next, taken);
     if (violations.length > 0 || attempt.failure !== '') {
-      const refused = found.length > 0 ? failureText({ violations: found }) : '';
-      const failure = [attempt.failure, refused].filter((part) => part !== '').join('\n\n');
+      const rejectionText = diffViolations.length > 0 ? failureText({ violations: diffViolations }) : '';
+      const failure = [attempt.failure, rejectionText].filter((part) => part !== '').join('\n\n');
       // An agent that failed and changed nothing is reported with its own error.
       if (attempt.failure !== '' && onlyEmpty(violations))
         return this.#retries.attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
@@ -301,8 +303,8 @@ export class Attempts {
       const stopped = outcome.status === 'cancelled';
       const errors = task.errors + (stopped ? 0 : 1);
       const interruptions = task.interruptions + (stopped ? 1 : 0);
-      const again = stopped ? interruptions < INTERRUPTIONS_MAX : outcome.status === 'failed' && outcome.retryable;
-      if (!again || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
+      const shouldRetry = stopped ? interruptions < INTERRUPTIONS_MAX : outcome.status === 'failed' && outcome.retryable;
+      if (!shouldRetry || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
       return this.#state.putTask({ ...task, state: 'ready', detail: describeOutcome(outcome), errors, interruptions });
     }
     const vet = outcome.value;
@@ -368,16 +370,23 @@ export class Attempts {
    */
   #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
     const last = lastAttempt(task);
-    const began = task.state === 'working' && outcome.status !== 'refused';
-    const ended = last.durationMs !== null; // the agent had finished, and a later step failed
+    const agentWasRunning = task.state === 'working' && outcome.status !== 'refused';
+    const agentHadFinished = last.durationMs !== null; // the agent had finished, and a later step failed
     const { spec } = this.#state.active;
     const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
-    const cost = charged !== undefined ? charged : began ? this.#metering.charge(task, spending) : ended ? last.cost : 0;
-    if (began && (charged === undefined ? spending : task.metered)?.isEstimate === true)
+    const cost =
+      charged !== undefined
+        ? charged
+        : agentWasRunning
+          ? this.#metering.charge(task, spending)
+          : agentHadFinished
+            ? last.cost
+            : 0;
+    if (agentWasRunning && (charged === undefined ? spending : task.metered)?.isEstimate === true)
       task = withAttempt(task, { ...last, isEstimate: true });
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
-    if (began && stopped && charged === undefined) {
+    if (agentWasRunning && stopped && charged === undefined) {
       // Keep the edits only if a limit stopped the run or the agent has a session to resume. A plain script restarts from a clean
       // tree, because it may not expect its own partial edits.
       if (this.#state.limitReached)
@@ -390,7 +399,7 @@ export class Attempts {
     // An attempt whose agent never started is removed from the task. For rivals it is kept, to record that the agent has had its
     // turn.
     const next =
-      began || ended || this.#state.hasRivals(task)
+      agentWasRunning || agentHadFinished || this.#state.hasRivals(task)
         ? withAttempt(task, attempt)
         : { ...task, attempts: task.attempts.slice(0, -1) };
     const description = describeOutcome(outcome);

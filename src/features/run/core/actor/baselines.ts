@@ -51,17 +51,19 @@ export class Baselines {
       const { red: failingOutput, ...baseline } = outcome.value;
       this.#state.putRun({ ...run, phase, baseline });
       // In a run without user-written tasks, each failing (`red`) check becomes a repair task.
-      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
+      const repairTasks = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
         ? []
         : tasksForFailingChecks(baseline, failingOutput ?? []);
-      const addedFields = this.#state.addTasks(found);
-      const red = outcome.value.verdicts.filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
+      const addedFields = this.#state.addTasks(repairTasks);
+      const failingChecks = outcome.value.verdicts
+        .filter((verdict) => verdict.status !== 'green')
+        .map((verdict) => verdict.check);
       this.#state.effects.audit({
         kind: 'decision',
         body: {
           run: run.spec.run,
           baseline: outcome.value.blob.sha256,
-          red,
+          red: failingChecks,
           serial: outcome.value.serial,
           ...addedFields,
         },

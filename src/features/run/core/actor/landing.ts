@@ -193,9 +193,9 @@ export class Landing {
       // A `conflicted` entry without conflicting files is a change that had no effect on the tip.
       if (entry.conflicts.length === 0) {
         const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
-        const tried = queuedAttempt(task, entry);
-        if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, tried);
-        else this.#retries.attemptFailed(task, tried, 'refused', violations, failureText({ violations }));
+        const emptyAttempt = queuedAttempt(task, entry);
+        if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, emptyAttempt);
+        else this.#retries.attemptFailed(task, emptyAttempt, 'refused', violations, failureText({ violations }));
         return this.#decideHead();
       }
       const attempt = { ...queuedAttempt(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
@@ -353,7 +353,7 @@ export class Landing {
    */
   #recordBatchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
-    const { commit: draft, tree, found } = last.landing!;
+    const { commit: checkedCommit, tree, found } = last.landing!;
     const tip = commits[batch.length - 1]!;
     // Marks one task as landed at `commit`, and writes the ledger entry. `checkedAs` is the commit that `verdicts` describe. Only
     // a task whose own commit was checked gets evidence, such as the tests that verify it.
@@ -365,8 +365,9 @@ export class Landing {
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
     // The check's results were lost, or an earlier release of Skein ran the check.
     if (found === undefined) this.#baselines.remeasure(tree);
-    const behind = this.#state.queued()[0];
-    if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
+    const nextQueued = this.#state.queued()[0];
+    if (nextQueued?.landing!.onto === checkedCommit)
+      this.#state.putTask({ ...nextQueued, landing: { ...nextQueued.landing, onto: tip } });
   }
 
   #recordLanded(
@@ -378,13 +379,13 @@ export class Landing {
     const run = this.#state.active;
     this.#state.dequeue(task.spec.id);
     const attempt = { ...queuedAttempt(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
-    const checkedItself = commit === checkedAs;
-    const accepted = checkedItself ? acceptedReviewReasons(task) : [];
-    const completion = completionEvidence(attempt, checkedItself ? entry.found : undefined);
+    const wasCheckedItself = commit === checkedAs;
+    const accepted = wasCheckedItself ? acceptedReviewReasons(task) : [];
+    const completion = completionEvidence(attempt, wasCheckedItself ? entry.found : undefined);
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
     // If losing rivals fixed findings that the winner did not, a follow-up task is created for those findings.
-    const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
+    const followUpTask = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
     );
@@ -400,7 +401,7 @@ export class Landing {
       ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
     };
     this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
-    const addedFields = follow === null ? {} : this.#state.addTasks([follow]);
+    const addedFields = followUpTask === null ? {} : this.#state.addTasks([followUpTask]);
     this.#state.putRun({ ...run, tip: commit, landed: run.landed + 1 });
     const { agent, fence } = attempt;
     const body = {

@@ -41,8 +41,8 @@ export class Probes {
     if (probe === undefined) return;
     const fence = probe.fence + 1;
     // The final probes share the remaining time equally.
-    const budget = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
-    const payload = probePayload(this.#state.active, probe.spec, fence, budget);
+    const timeLimitMs = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
+    const payload = probePayload(this.#state.active, probe.spec, fence, timeLimitMs);
     this.#state.putProbe({ ...probe, state: 'running', fence, startedAt: this.#state.now, endedAt: null, detail: '' });
     const key = `probe/${probe.spec.name}`;
     this.#state.effects.perform(key, { name: 'work.probe', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
@@ -68,9 +68,9 @@ export class Probes {
       });
     }
     const { value } = outcome;
-    const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
+    const userTasks = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
     // The user's agents that no user-written (`given`) task names compete on the found tasks too.
-    const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), given);
+    const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), userTasks);
     const { tasks, refused } = admitFoundTasks(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), extraRivals);
     const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });
     this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(getId) });

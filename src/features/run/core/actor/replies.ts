@@ -116,15 +116,18 @@ export class Replies {
     let number = 2;
     while (usedIds.has(followUpId(number).toLowerCase())) number += 1;
     const [id, agent] = [followUpId(number), task.attempts.at(-1)!.agent];
-    const first = this.#state.tasks.get(follows)!.spec;
-    const baseSpec = merge === undefined ? first : mergeSpec(first);
+    const originalSpec = this.#state.tasks.get(follows)!.spec;
+    const baseSpec = merge === undefined ? originalSpec : mergeSpec(originalSpec);
     const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
     // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.
     const inherited = { follows, messages, edit, session, fence, ...(addedBy === undefined ? {} : { addedBy }) };
-    const later = merges.filter((request) => request !== merge);
-    const merging = { ...(merge === undefined ? {} : { merge }), ...(later.length === 0 ? {} : { merges: later }) };
+    const remainingMerges = merges.filter((request) => request !== merge);
+    const merging = {
+      ...(merge === undefined ? {} : { merge }),
+      ...(remainingMerges.length === 0 ? {} : { merges: remainingMerges }),
+    };
     this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited, ...merging });
     this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
   }

@@ -33,13 +33,13 @@ export class Retries {
    */
   attemptFailed(
     task: work.TaskRecord,
-    before: work.AttemptRecord,
+    currentAttempt: work.AttemptRecord,
     outcome: work.AttemptRecord['outcome'],
     violations: readonly work.Violation[],
     failure: string,
   ): void {
     const attempt: work.AttemptRecord = {
-      ...before,
+      ...currentAttempt,
       outcome,
       violations: violations.slice(0, attemptShare(task.spec, VIOLATIONS_MAX)),
       failure: clip(failure, attemptShare(task.spec, FAILURE_MAX)),
@@ -77,11 +77,11 @@ export class Retries {
    * Pauses the task until a person answers the question in the agent's last message (`said`). This is not a failure, and the
    * agent's edits and conversation are kept.
    */
-  awaitReply(task: work.TaskRecord, before: work.AttemptRecord): void {
+  awaitReply(task: work.TaskRecord, currentAttempt: work.AttemptRecord): void {
     const { now } = this.#state;
-    const { agent, fence, said = '', filesTotal, change } = before;
+    const { agent, fence, said = '', filesTotal, change } = currentAttempt;
     const attempt = {
-      ...before,
+      ...currentAttempt,
       outcome: 'asked' as const,
       violations: [],
       endedAt: now,
@@ -96,8 +96,8 @@ export class Retries {
   }
 
   /** Ends an attempt in which the agent had no change to propose. That is not a failure, and a retry would not help. */
-  noChangeFound(task: work.TaskRecord, before: work.AttemptRecord): void {
-    const next = withAttempt(task, { ...before, outcome: 'nothing', violations: [], endedAt: this.#state.now });
+  noChangeFound(task: work.TaskRecord, currentAttempt: work.AttemptRecord): void {
+    const next = withAttempt(task, { ...currentAttempt, outcome: 'nothing', violations: [], endedAt: this.#state.now });
     if (task.workspace !== null) this.discardWorkspace(task);
     const ended = { ...next, errors: 0, landing: null, workspace: null };
     if (this.#state.hasRivals(task)) return task.landing === null ? this.endTurn(ended) : this.chooseNext(ended);
@@ -121,8 +121,8 @@ export class Retries {
     const { since } = currentRound(agents, task);
     if (left.length > 0)
       return this.#state.putTask({ ...task, state: 'ready', landing: null, round: { base: null, left, since } });
-    const found = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
-    this.giveUp(task, 'open', found && task.detail !== '' ? task.detail : NOTHING_FOUND);
+    const hadAnyChange = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
+    this.giveUp(task, 'open', hadAnyChange && task.detail !== '' ? task.detail : NOTHING_FOUND);
   }
 
   /** Stops retrying the task in this session, and blocks the tasks that depend on it. */

@@ -64,8 +64,8 @@ export class Reviews {
   onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
     const reviewer = this.#state.active.spec.reviewer!;
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
-    const began = isReviewing(reviewed) && (stopped || reviewed.metered != null);
-    const interrupted = began ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
+    const reviewerStarted = isReviewing(reviewed) && (stopped || reviewed.metered != null);
+    const interrupted = reviewerStarted ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
     const spending = outcome.status === 'done' ? agentSpending(outcome.value) : interrupted;
     const cost = spending === null ? 0 : (this.#metering.charge(reviewed, spending, reviewer) ?? 0);
     const last = lastAttempt(reviewed);
@@ -85,7 +85,7 @@ export class Reviews {
         return this.#state.putTask({ ...requeued, detail });
       }
     } else if (stopped) {
-      const interruptions = task.interruptions + (began && !this.#state.limitReached ? 1 : 0);
+      const interruptions = task.interruptions + (reviewerStarted && !this.#state.limitReached ? 1 : 0);
       if (interruptions < INTERRUPTIONS_MAX)
         return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
     }
@@ -118,8 +118,8 @@ export class Reviews {
    * run then starts a new session in the `draining` phase, in which approved changes land but no agent starts.
    */
   onDecision({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
-    const held = this.#state.tasks.get(id);
-    if (held?.state !== 'held' || lastAttempt(held).change !== change) return;
+    const heldTask = this.#state.tasks.get(id);
+    if (heldTask?.state !== 'held' || lastAttempt(heldTask).change !== change) return;
     const run = this.#state.active;
     if (!isActive(run)) {
       if (!reopen) return;
@@ -137,9 +137,9 @@ export class Reviews {
       });
       this.#state.auditSession(policy);
     }
-    const attempt = lastAttempt(held);
-    const reasons = held.needsReview ?? [];
-    const task = { ...held, needsReview: [] };
+    const attempt = lastAttempt(heldTask);
+    const reasons = heldTask.needsReview ?? [];
+    const task = { ...heldTask, needsReview: [] };
     const { fence, agent, patch } = attempt;
     const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
     if (decision === 'approve') {

@@ -42,7 +42,7 @@ export class RunState {
   #probes: Map<string, work.ProbeRecord> = new Map();
   #queue: string[] = [];
   #context: Context | null = null;
-  #out: Effects | null = null;
+  #effects: Effects | null = null;
 
   load(records: Iterable<StoredRecord>): void {
     const tasks: work.TaskRecord[] = [];
@@ -64,7 +64,7 @@ export class RunState {
   /** Binds the context and effects of the current input. The actor calls this before handling each one. */
   enter(context: Context, out: Effects): void {
     this.#context = context;
-    this.#out = out;
+    this.#effects = out;
   }
 
   get run(): work.RunRecord | null {
@@ -106,7 +106,7 @@ export class RunState {
   }
 
   get effects(): Effects {
-    return this.#out!;
+    return this.#effects!;
   }
 
   putRun(run: work.RunRecord): void {
@@ -114,8 +114,8 @@ export class RunState {
     this.effects.put('run', run.spec.run, run as unknown as Json);
   }
 
-  putTask(unfitted: work.TaskRecord): void {
-    const task = fitTaskRecord(unfitted);
+  putTask(fullTask: work.TaskRecord): void {
+    const task = fitTaskRecord(fullTask);
     this.#tasks.set(task.spec.id, task);
     this.effects.put('task', task.spec.id, task as unknown as Json);
   }
@@ -131,9 +131,9 @@ export class RunState {
    */
   addTasks(tasks: readonly work.TaskSpec[]): { readonly tasks: readonly string[]; readonly asked: string } {
     let order = Math.max(-1, ...[...this.#tasks.values()].map((task) => task.order)) + 1;
-    const joining = tasks.slice(0, Math.max(0, TASKS_MAX - this.#tasks.size));
-    for (const spec of joining) this.putTask(newTask(spec, order++));
-    return { tasks: joining.map(getId), asked: hashOfRecords(joining) };
+    const accepted = tasks.slice(0, Math.max(0, TASKS_MAX - this.#tasks.size));
+    for (const spec of accepted) this.putTask(newTask(spec, order++));
+    return { tasks: accepted.map(getId), asked: hashOfRecords(accepted) };
   }
 
   /** Stores the task and starts its next activity. The task's incremented `step` is the activity's fencing token. */
@@ -184,13 +184,13 @@ export class RunState {
     if (author !== undefined) return [author];
     const agents = withoutHaltedAgents(this.active, eligibleAgents(this.active.spec, task), task.spec);
     if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
-    const free = new Set(
+    const unassigned = new Set(
       unassignedAgents(
         agents,
         [...this.tasks.values()].map(({ spec }) => spec).filter(({ given }) => given),
       ),
     );
-    return agents.filter(({ name, only }) => only !== null || free.has(name));
+    return agents.filter(({ name, only }) => only !== null || unassigned.has(name));
   }
 
   /**

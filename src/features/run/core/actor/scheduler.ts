@@ -58,12 +58,12 @@ export class Scheduler {
   readonly #attempts: Attempts;
   readonly #reviews: Reviews;
 
-  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, isReview: Reviews) {
+  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, reviews: Reviews) {
     this.#state = state;
     this.#stopping = stopping;
     this.#retries = retries;
     this.#attempts = attempts;
-    this.#reviews = isReview;
+    this.#reviews = reviews;
   }
 
   /** Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as the limits allow. */
@@ -101,37 +101,38 @@ export class Scheduler {
   #dispatch(run: work.RunRecord): void {
     // `agentsElsewhere` is the number of additional agent slots on remote machines.
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
-    const load: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
+    const dispatch: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
     for (const task of this.#state.tasks.values()) {
-      if (task.state === 'ready') load.ready += 1;
+      if (task.state === 'ready') dispatch.ready += 1;
       if (!isBusy(task)) continue;
-      load.free -= 1;
-      incrementCount(load.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
+      dispatch.free -= 1;
+      incrementCount(dispatch.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
     }
     let estimates: Estimates | null = null;
-    const estimate = (): Estimates =>
+    const getEstimates = (): Estimates =>
       (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values(), run.spec.routing?.strategy));
     for (const task of this.#state.tasks.values()) {
-      if (load.free <= 0 || this.#state.active.phase !== 'working') return;
+      if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready') continue;
       if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
-        load.free -= 1;
+        dispatch.free -= 1;
         continue;
       }
       if (this.isHalted(task)) continue;
-      const agent = task.reviewer != null ? this.#startReviewer(task, load) : this.#startAttempt(task, load, estimate);
+      const agent =
+        task.reviewer != null ? this.#startReviewer(task, dispatch) : this.#startAttempt(task, dispatch, getEstimates);
       if (agent === null) continue;
-      load.allotments.clear();
-      load.ready -= 1;
-      load.free -= 1;
-      incrementCount(load.running, agent);
+      dispatch.allotments.clear();
+      dispatch.ready -= 1;
+      dispatch.free -= 1;
+      incrementCount(dispatch.running, agent);
     }
   }
 
-  #startReviewer(task: work.TaskRecord, load: DispatchState): string | null {
+  #startReviewer(task: work.TaskRecord, dispatch: DispatchState): string | null {
     const { name } = this.#state.active.spec.reviewer!;
-    const admission = this.#admit(name, task, load);
+    const admission = this.#admit(name, task, dispatch);
     if (admission.kind === 'stop') this.#stopping.stop(admission.reason, admission.detail, false);
     if (admission.kind !== 'go') return null;
     this.#reviews.startReviewer(task, admission.budget);
@@ -142,35 +143,35 @@ export class Scheduler {
    * Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns the agent, or null if
    * none started.
    */
-  #startAttempt(task: work.TaskRecord, load: DispatchState, estimate: () => Estimates): string | null {
+  #startAttempt(task: work.TaskRecord, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
     // A git merge and a person's edits cost nothing, so they need no budget.
     if (mergesAutomatically(task, hasPendingInput(task)))
       return this.#attempts.startMerge(task, chooseNextAttempt(agents, task)!.agent);
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
-    if (agents.every(({ name }) => this.#busyReason(name, load) !== null)) return null;
+    if (agents.every(({ name }) => this.#busyReason(name, dispatch) !== null)) return null;
     const [preferred, ...alternatives] =
       this.#state.authorFor(task) === undefined
-        ? chooseRoutes(this.#state.active.spec, agents, task, estimate)
+        ? chooseRoutes(this.#state.active.spec, agents, task, getEstimates)
         : [
             {
               ...chooseNextAttempt(agents, task)!,
               why: { rule: 'continued', detail: 'continues its session with a reply' },
             } as const,
           ];
-    const admission = this.#admit(preferred!.agent, task, load);
+    const admission = this.#admit(preferred!.agent, task, dispatch);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
     // A limit that the user set stops the run. A failing agent stops it only if no other agent can take the task.
-    const isBroken = admission.kind === 'stop' && admission.reason === 'agent-failing';
-    let waits = admission.kind === 'wait';
-    for (const alternative of waits || isBroken ? alternatives : []) {
-      const alternativeAdmission = this.#admit(alternative.agent, task, load);
+    const keepsFailing = admission.kind === 'stop' && admission.reason === 'agent-failing';
+    let anyAgentWaits = admission.kind === 'wait';
+    for (const alternative of anyAgentWaits || keepsFailing ? alternatives : []) {
+      const alternativeAdmission = this.#admit(alternative.agent, task, dispatch);
       const obstacle = admission.kind === 'wait' ? admission.obstacle : 'keeps failing';
       if (alternativeAdmission.kind === 'go')
         return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
-      waits ||= alternativeAdmission.kind === 'wait';
+      anyAgentWaits ||= alternativeAdmission.kind === 'wait';
     }
-    if (admission.kind === 'stop' && !waits) this.#stopping.stop(admission.reason, admission.detail, false);
+    if (admission.kind === 'stop' && !anyAgentWaits) this.#stopping.stop(admission.reason, admission.detail, false);
     return null;
   }
 
@@ -188,21 +189,22 @@ export class Scheduler {
    * Decides whether the agent may start now, given its concurrency limit, the budget and its recent failures. After `go` the
    * caller must start the agent, because this call uses up a paused agent's single trial.
    */
-  #admit(agent: string, task: work.TaskRecord, load: DispatchState): Admission {
+  #admit(agent: string, task: work.TaskRecord, dispatch: DispatchState): Admission {
     const { active: run, now } = this.#state;
-    const obstacle = this.#busyReason(agent, load);
+    const obstacle = this.#busyReason(agent, dispatch);
     if (obstacle !== null) return { kind: 'wait', obstacle };
     const isReview = task.reviewer != null;
     const payer = isReview ? null : agent;
-    const slots = Math.min(load.ready, load.free);
-    const allotted = load.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, isReview);
-    load.allotments.set(payer, allotted);
+    const slots = Math.min(dispatch.ready, dispatch.free);
+    const allotted = dispatch.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, isReview);
+    dispatch.allotments.set(payer, allotted);
     if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
     if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
       return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
-    const over =
+    const exceededLimit =
       allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
-    if (over !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(over, run.spec.run) };
+    if (exceededLimit !== null)
+      return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(exceededLimit, run.spec.run) };
     // Null lets the agent start, and a number is the time at which its pause ends.
     const failing = this.#state.failing.admit(agent, now);
     if (failing === 'give up')

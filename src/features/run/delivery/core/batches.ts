@@ -70,15 +70,15 @@ export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent
  */
 export function nextCheck(chain: readonly BatchEntry[]): number | null {
   for (let start = 0; start < chain.length;) {
-    const next = chain.findIndex((link, i) => i > start && (link.alone || chain[start]!.alone));
+    const next = chain.findIndex((entry, i) => i > start && (entry.alone || chain[start]!.alone));
     const end = next < 0 ? chain.length : next;
     const part = chain.slice(start, end);
-    const passed = part.findLastIndex((link) => link.stage === 'checked' && !link.red) + 1;
+    const passed = part.findLastIndex((entry) => entry.stage === 'checked' && !entry.red) + 1;
     const undecided = part.slice(passed);
     const at = nextInPart(undecided);
     if (at !== null) return start + passed + at;
     // This part has a change that will leave the queue, so the later parts will be rebuilt and are not worth checking.
-    if (undecided.some((link) => link.red || link.stage === 'conflicted')) return null;
+    if (undecided.some((entry) => entry.red || entry.stage === 'conflicted')) return null;
     start = end;
   }
   return null;
@@ -89,11 +89,11 @@ export function nextCheck(chain: readonly BatchEntry[]): number | null {
  * chooses the end of the next batch.
  */
 function nextInPart(chain: readonly BatchEntry[]): number | null {
-  const failedAt = chain.findIndex((link) => link.red);
+  const failedAt = chain.findIndex((entry) => entry.red);
   if (failedAt >= 0) return bisect(chain, 0, failedAt);
   let start = 0;
   for (;;) {
-    const checking = chain.findIndex((link, i) => i >= start && link.stage === 'checking');
+    const checking = chain.findIndex((entry, i) => i >= start && entry.stage === 'checking');
     if (checking < 0) {
       const end = batchEnd(chain, start);
       // The batch is whatever is queued now. Wait for its last entry to be composed, but not for more changes to arrive.

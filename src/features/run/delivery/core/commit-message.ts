@@ -116,12 +116,12 @@ function sanitizeBody(text: string): string {
   return printable(text.replaceAll('\r\n', '\n'), true).replace(/^(skein-)/gim, ' $1');
 }
 
-/** Replaces control characters with spaces. Line feeds are kept if `lines` is true. */
-function printable(text: string, lines: boolean): string {
+/** Replaces control characters with spaces. Line feeds are kept if `keepLineFeeds` is true. */
+function printable(text: string, keepLineFeeds: boolean): string {
   let out = '';
   for (const char of text) {
     const code = char.codePointAt(0)!;
-    out += (code < 32 && !(lines && code === 10)) || code === 127 ? ' ' : char;
+    out += (code < 32 && !(keepLineFeeds && code === 10)) || code === 127 ? ' ' : char;
   }
   return out;
 }

@@ -17,7 +17,7 @@ import { loadAstGrep, ruleAppliesTo, applyFix, matchingLines, readRules, type Ru
 import type { CodemodJob } from './job.ts';
 import { runJscodeshift } from './jscodeshift.ts';
 
-const CLUSTER_FILES_MAX = 25;
+const FILES_PER_TASK_MAX = 25;
 /** The task contract limits the size of a task's `input`, which holds the `CodemodJob` as JSON. */
 const INPUT_MAX = 14_000;
 /** Limits only the findings shown to the user. The tasks cover all files. */
@@ -49,7 +49,7 @@ async function probeAstGrep(argument: string): Promise<void> {
     note('codemod: rule files need ast-grep: npm install --save-dev @ast-grep/napi');
     return;
   }
-  const found = await ruleText(argument);
+  const found = await loadRuleSource(argument);
   if (found === null) {
     note(`codemod: ${argument} is neither a file in this repository nor a rule id in sgconfig.yml`);
     return;
@@ -63,20 +63,20 @@ async function probeAstGrep(argument: string): Promise<void> {
   const { rules } = file;
   const changes: Change[] = [];
   for (const path of await withoutLintIgnored(question.workspace, '', question.files)) {
-    const own = rules.filter((rule) => ruleAppliesTo(rule, path));
-    if (own.length === 0) continue;
+    const applicableRules = rules.filter((rule) => ruleAppliesTo(rule, path));
+    if (applicableRules.length === 0) continue;
     if (left() < 500) {
       note(`codemod: timed out before ${path}`);
       break;
     }
-    const change = tryRules(api, own, path, (await read(path)) ?? '');
+    const change = tryRules(api, applicableRules, path, (await read(path)) ?? '');
     if (change !== null) changes.push(change);
   }
-  const kept = await saveShared(rulesText(rules, found.text, found.id), '.yml');
+  const savedRuleFile = await saveShared(selectRuleText(rules, found.text, found.id), '.yml');
   const messages = rules.map(({ message }) => message).filter((message) => message !== '');
   reportChanges(
     changes,
-    { kind: 'ast-grep', file: kept },
+    { kind: 'ast-grep', file: savedRuleFile },
     (files) => `npx --package @ast-grep/cli ast-grep scan --rule ${shellWord(found.path)} ${files.map(shellWord).join(' ')}`,
     messages.join(' '),
   );
@@ -94,12 +94,12 @@ function tryRules(
 ): Change | null {
   const gone: Record<string, readonly [number, number]> = {};
   let line = Infinity;
-  let now = text;
+  let currentText = text;
   for (const rule of rules) {
-    const lines = matchingLines(api, rule, now);
+    const lines = matchingLines(api, rule, currentText);
     if (lines.length === 0) continue;
     const first = matchingLines(api, rule, text)[0] ?? lines[0]!;
-    const next = applyFix(api, rule, now);
+    const next = applyFix(api, rule, currentText);
     const rest = matchingLines(api, rule, next).length;
     if (rest >= lines.length) {
       note(`codemod: ${path}:${first}: the fix of ${rule.id} produces code that matches the rule again; skipped`);
@@ -107,7 +107,7 @@ function tryRules(
     }
     gone[rule.id] = [lines.length, lines.length - rest];
     line = Math.min(line, first);
-    now = next;
+    currentText = next;
   }
   return Object.keys(gone).length === 0 ? null : { path, gone, line };
 }
@@ -119,7 +119,7 @@ interface RuleSource {
 }
 
 /** Loads the rule that `argument` names: a file, `file#id`, or an id in one of the rule directories of sgconfig.yml. */
-async function ruleText(argument: string): Promise<RuleSource | null> {
+async function loadRuleSource(argument: string): Promise<RuleSource | null> {
   const [path = '', id = null] = argument.split('#');
   const text = await readRuleFile(path);
   if (text !== null) return { path, text, id };
@@ -143,7 +143,7 @@ function readRuleFile(path: string): Promise<string | null> {
 }
 
 /** Keeps only the requested rule, so that the agent and the judge see no others. */
-function rulesText(rules: readonly Rule[], text: string, id: string | null): string {
+function selectRuleText(rules: readonly Rule[], text: string, id: string | null): string {
   if (id === null) return text;
   return text
     .split(/^---\s*$/m)
@@ -165,31 +165,31 @@ async function probeJscodeshift(argument: string): Promise<void> {
   }
   // A transform that is tracked in git has a relative path, and is used in place because it may import neighbouring files. An
   // untracked one is copied.
-  const own = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
+  const transformFile = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
   const files = question.files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument);
   const texts = new Map<string, string>();
   for (const path of files) texts.set(path, (await read(path)) ?? '');
-  const at = isAbsolute(argument) ? join(question.shared, own) : join(question.workspace, own);
+  const transformPath = isAbsolute(argument) ? join(question.shared, transformFile) : join(question.workspace, transformFile);
   try {
-    const failed = await runJscodeshift(question.workspace, at, files, left());
+    const failed = await runJscodeshift(question.workspace, transformPath, files, left());
     if (failed !== null) {
       note(`codemod: ${failed}`);
       return;
     }
-    const once = new Map<string, string>();
+    const afterFirstRun = new Map<string, string>();
     for (const [path, before] of texts) {
       const after = (await read(path)) ?? before;
-      if (after !== before) once.set(path, after);
+      if (after !== before) afterFirstRun.set(path, after);
     }
-    if (once.size > 0) await runJscodeshift(question.workspace, at, [...once.keys()], left());
+    if (afterFirstRun.size > 0) await runJscodeshift(question.workspace, transformPath, [...afterFirstRun.keys()], left());
     const changes: Change[] = [];
-    for (const [path, after] of once)
+    for (const [path, after] of afterFirstRun)
       if ((await read(path)) === after)
         changes.push({ path, gone: { [argument]: [1, 1] }, line: firstChange(texts.get(path)!, after) });
       else note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
     reportChanges(
       changes,
-      { kind: 'jscodeshift', file: own },
+      { kind: 'jscodeshift', file: transformFile },
       (paths) => `npx jscodeshift --dry --print --transform ${shellWord(argument)} ${paths.map(shellWord).join(' ')}`,
       '',
     );
@@ -272,18 +272,18 @@ function buildJob(files: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file
 }
 
 function groupIntoTasks(changes: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>): Change[][] {
-  const clusters: Change[][] = [];
+  const groups: Change[][] = [];
   for (const change of changes) {
-    const last = clusters.at(-1);
+    const last = groups.at(-1);
     if (
       last !== undefined &&
-      last.length < CLUSTER_FILES_MAX &&
+      last.length < FILES_PER_TASK_MAX &&
       JSON.stringify(buildJob([...last, change], job)).length <= INPUT_MAX
     )
       last.push(change);
-    else clusters.push([change]);
+    else groups.push([change]);
   }
-  return clusters;
+  return groups;
 }
 
 await main();

@@ -142,9 +142,9 @@ function select(goals: readonly Goal[], source: string, name: string | undefined
 
 /** Adds a timeout to a promise. Without the timer, a promise that never settles would let the process exit silently. */
 function withTimeout<T>(ms: number, what: string, promise: Promise<T>): Promise<T> {
-  const { promise: late, reject } = Promise.withResolvers<never>();
+  const { promise: timeout, reject } = Promise.withResolvers<never>();
   const timer = setTimeout(() => reject(new Error(`${what} did not finish within ${ms / 1000} s`)), ms);
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+  return Promise.race([promise, timeout]).finally(() => clearTimeout(timer));
 }
 
 function errorCode(error: unknown): unknown {

@@ -51,12 +51,12 @@ export function relocated(argv: readonly string[]): readonly string[] {
  * would otherwise be invisible. System directories such as /tmp are never exposed whole.
  */
 export function programDirectories(argv: readonly string[]): string[] {
-  const shared = new Set(['/', '/tmp', '/run', tmpdir()]);
+  const systemDirectories = new Set(['/', '/tmp', '/run', tmpdir()]);
   return argv.filter(isFile).flatMap((file) =>
     [...new Set([file, realPath(file) ?? file])].map((path) => {
-      for (let directory = dirname(path); !shared.has(directory); directory = dirname(directory))
+      for (let directory = dirname(path); !systemDirectories.has(directory); directory = dirname(directory))
         if (existsSync(join(directory, 'package.json'))) return directory;
-      return shared.has(dirname(path)) ? path : dirname(path);
+      return systemDirectories.has(dirname(path)) ? path : dirname(path);
     }),
   );
 }

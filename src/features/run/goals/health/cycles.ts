@@ -46,35 +46,35 @@ export function findImportCycles(graph: ModuleGraph, among: (path: string) => bo
 /** Returns the strongly connected components with more than one module, using an iterative form of Tarjan's algorithm. */
 function stronglyConnectedComponents(edges: ReadonlyMap<string, readonly string[]>): string[][] {
   const index = new Map<string, number>();
-  const low = new Map<string, number>();
-  const open: string[] = [];
+  const lowLink = new Map<string, number>();
+  const stack: string[] = [];
   const onStack = new Set<string>();
   const groups: string[][] = [];
   for (const start of edges.keys()) {
     if (index.has(start)) continue;
-    const walk: { readonly path: string; next: number }[] = [];
+    const callStack: { readonly path: string; next: number }[] = [];
     const enter = (path: string): void => {
       index.set(path, index.size);
-      low.set(path, index.get(path)!);
-      open.push(path);
+      lowLink.set(path, index.get(path)!);
+      stack.push(path);
       onStack.add(path);
-      walk.push({ path, next: 0 });
+      callStack.push({ path, next: 0 });
     };
     enter(start);
-    while (walk.length > 0) {
-      const top = walk.at(-1)!;
+    while (callStack.length > 0) {
+      const top = callStack.at(-1)!;
       const to = edges.get(top.path)![top.next];
       if (to !== undefined) {
         top.next += 1;
         if (!index.has(to) && edges.has(to)) enter(to);
-        else if (onStack.has(to)) low.set(top.path, Math.min(low.get(top.path)!, index.get(to)!));
+        else if (onStack.has(to)) lowLink.set(top.path, Math.min(lowLink.get(top.path)!, index.get(to)!));
         continue;
       }
-      walk.pop();
-      const above = walk.at(-1);
-      if (above !== undefined) low.set(above.path, Math.min(low.get(above.path)!, low.get(top.path)!));
-      if (low.get(top.path) !== index.get(top.path)) continue;
-      const group = open.splice(open.indexOf(top.path));
+      callStack.pop();
+      const caller = callStack.at(-1);
+      if (caller !== undefined) lowLink.set(caller.path, Math.min(lowLink.get(caller.path)!, lowLink.get(top.path)!));
+      if (lowLink.get(top.path) !== index.get(top.path)) continue;
+      const group = stack.splice(stack.indexOf(top.path));
       for (const path of group) onStack.delete(path);
       if (group.length > 1) groups.push(group.toSorted());
     }

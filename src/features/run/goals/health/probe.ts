@@ -45,7 +45,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     return;
   }
   const until = Date.now() + left() * RERUN_TIME_SHARE;
-  const top = question.workspace;
+  const workspace = question.workspace;
   const runs = new Map<Check, TestRun[]>(
     usable.filter((check) => check.kind === 'tests' && !isTypeOnlyCheck(check)).map((check) => [check, []]),
   );
@@ -57,54 +57,65 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       note(`${check.name}: not re-run (time limit reached)`);
       continue;
     }
-    const list = runs.get(check);
-    if (list === undefined) {
-      const ended = await runChild({ command: check.command, cwd: join(top, check.directory), top, timeoutMs: left() });
+    const testRuns = runs.get(check);
+    if (testRuns === undefined) {
+      const ended = await runChild({
+        command: check.command,
+        cwd: join(workspace, check.directory),
+        top: workspace,
+        timeoutMs: left(),
+      });
       if (ended.ended === 'exit') soloMs.set(check, ended.ms);
     } else {
-      const run = await runTests(top, check, [], left());
-      list.push(run);
+      const run = await runTests(workspace, check, [], left());
+      testRuns.push(run);
       if (run.ended === 'exit') soloMs.set(check, run.ms);
     }
   }
   // Time each test check with one test file at a time, if its runner supports that and enough time is left.
   const serial = new Map<Check, number>();
-  for (const [check, list] of runs) {
+  for (const [check, testRuns] of runs) {
     const options = serialOptions(check);
-    const took = soloMs.get(check);
-    if (took === undefined || options === null || left() < took * 4) continue;
-    const run = await runTests(top, check, options, left());
-    list.push(run);
+    const soloDurationMs = soloMs.get(check);
+    if (soloDurationMs === undefined || options === null || left() < soloDurationMs * 4) continue;
+    const run = await runTests(workspace, check, options, left());
+    testRuns.push(run);
     if (run.ended === 'exit') serial.set(check, run.ms);
   }
   await measureParallelChecks(soloMs);
 
   // Rerun the tests to find flaky ones, shuffling every other run if the runner supports it.
-  const steady: string[] = [];
-  for (const [check, list] of runs) {
-    const took = soloMs.get(check);
-    if (took === undefined) continue;
-    const shuffled = await shuffledOptions(top, check);
-    while (list.length < RERUNS_MAX && left() > took * 1.5 && (list.length < RERUNS_MIN || Date.now() + took < until))
-      list.push(await runTests(top, check, shuffled !== null && list.length % 2 === 0 ? shuffled : [], left()));
-    if (list.length < RERUNS_MIN)
+  const stableChecks: string[] = [];
+  for (const [check, testRuns] of runs) {
+    const soloDurationMs = soloMs.get(check);
+    if (soloDurationMs === undefined) continue;
+    const shuffled = await shuffledOptions(workspace, check);
+    while (
+      testRuns.length < RERUNS_MAX &&
+      left() > soloDurationMs * 1.5 &&
+      (testRuns.length < RERUNS_MIN || Date.now() + soloDurationMs < until)
+    )
+      testRuns.push(await runTests(workspace, check, shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [], left()));
+    if (testRuns.length < RERUNS_MIN)
       note(
-        `${check.name}: ${list.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${formatDuration(took)}), so flaky tests may be missed`,
+        `${check.name}: ${testRuns.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${formatDuration(soloDurationMs)}), so flaky tests may be missed`,
       );
-    const flaky = reportFlakyTests(check, list);
-    if (flaky === 0 && list.length >= RERUNS_MIN) steady.push(`${check.name} gave the same result in ${list.length} more runs`);
+    const flaky = reportFlakyTests(check, testRuns);
+    if (flaky === 0 && testRuns.length >= RERUNS_MIN)
+      stableChecks.push(`${check.name} gave the same result in ${testRuns.length} more runs`);
     reportSlowTests(
       check,
-      list.find((run) => serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' ')) ?? list[0]!,
+      testRuns.find((run) => serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' ')) ??
+        testRuns[0]!,
     );
   }
   reportTestTimes(runs, serial);
-  if (steady.length > 0)
+  if (stableChecks.length > 0)
     measure({
       name: 'flaky-tests',
       value: 0,
       unit: 'tests',
-      text: `no flaky test seen: ${steady.length > 3 ? `${steady.length} checks gave the same result in ${RERUNS_MIN} or more runs` : steady.join(', ')}`,
+      text: `no flaky test seen: ${stableChecks.length > 3 ? `${stableChecks.length} checks gave the same result in ${RERUNS_MIN} or more runs` : stableChecks.join(', ')}`,
     });
 }
 
@@ -120,31 +131,31 @@ function reportTestTimes(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: R
       .toSorted((a, b) => a - b);
     return times[Math.floor((times.length - 1) / 2)]!;
   };
-  const one = [...serial.values()].reduce((sum, ms) => sum + ms, 0);
-  const many = [...serial.keys()].reduce((sum, check) => sum + medianMs(check), 0);
+  const serialMs = [...serial.values()].reduce((sum, ms) => sum + ms, 0);
+  const parallelMs = [...serial.keys()].reduce((sum, check) => sum + medianMs(check), 0);
   probe.measure({
     name: 'tests-serial',
-    value: Math.round(one),
+    value: Math.round(serialMs),
     unit: 'ms',
-    text: `${names}: ${formatDuration(one)} with one test file at a time`,
+    text: `${names}: ${formatDuration(serialMs)} with one test file at a time`,
   });
   probe.measure({
     name: 'tests-parallel',
-    value: Math.round(many),
+    value: Math.round(parallelMs),
     unit: 'ms',
-    text: `${names}: ${formatDuration(many)} as configured`,
+    text: `${names}: ${formatDuration(parallelMs)} as configured`,
   });
 }
 
 /** Measures the checks running in parallel. Builds are excluded, because they write files that other checks read. */
 async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promise<void> {
   const { left, measure, question, baseline } = probe;
-  const together = [...soloMs.keys()].filter(({ kind }) => kind !== 'build');
-  const sum = together.reduce((total, check) => total + soloMs.get(check)!, 0);
-  if (together.length < 2 || left() < sum * 2) return;
+  const concurrentChecks = [...soloMs.keys()].filter(({ kind }) => kind !== 'build');
+  const sum = concurrentChecks.reduce((total, check) => total + soloMs.get(check)!, 0);
+  if (concurrentChecks.length < 2 || left() < sum * 2) return;
   const began = performance.now();
   const ends = await Promise.all(
-    together.map((check) =>
+    concurrentChecks.map((check) =>
       runChild({
         command: check.command,
         cwd: join(question.workspace, check.directory),
@@ -155,14 +166,14 @@ async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promis
   );
   const ms = performance.now() - began;
   if (ends.some((end) => end.ended !== 'exit')) return;
-  const failedInParallel = together.filter((check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0);
+  const failedInParallel = concurrentChecks.filter((check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0);
   measure({
     name: 'checks-serial',
     value: Math.round(sum),
     unit: 'ms',
-    text: `${formatCount(together.length, 'check')} in sequence: ${formatDuration(sum)} (${together.map((check) => `${check.name} ${formatDuration(soloMs.get(check)!)}`).join(', ')})`,
+    text: `${formatCount(concurrentChecks.length, 'check')} in sequence: ${formatDuration(sum)} (${concurrentChecks.map((check) => `${check.name} ${formatDuration(soloMs.get(check)!)}`).join(', ')})`,
   });
-  const but =
+  const failureSuffix =
     failedInParallel.length === 0
       ? ''
       : `, but ${failedInParallel.map(({ name }) => name).join(', ')} failed when run in parallel`;
@@ -170,13 +181,13 @@ async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promis
     name: 'checks-parallel',
     value: Math.round(ms),
     unit: 'ms',
-    text: `the same checks in parallel: ${formatDuration(ms)}${but}`,
+    text: `the same checks in parallel: ${formatDuration(ms)}${failureSuffix}`,
   });
 }
 
 /** Reports the tests that both passed and failed on the same tree, and returns their number. */
-function reportFlakyTests(check: Check, list: readonly TestRun[]): number {
-  const completed = list.filter((run) => run.ended === 'exit');
+function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
+  const completed = testRuns.filter((run) => run.ended === 'exit');
   const named = completed.filter((run) => run.states !== null);
   const names = new Set(named.flatMap((run) => [...run.states!.keys()]));
   const flaky = [...names].filter((name) => {
@@ -193,7 +204,7 @@ function reportFlakyTests(check: Check, list: readonly TestRun[]): number {
       file,
       timed?.line ?? null,
       `${timed?.name ?? name}: failed in ${failed.length} of ${ran.length} runs of the same tree`,
-      outcomes(ran, name),
+      describeOutcomes(ran, name),
       failsOnlyWithOptions ? failed[0]!.how : '',
     );
   }
@@ -224,7 +235,7 @@ function reportFlakyTests(check: Check, list: readonly TestRun[]): number {
   }
 }
 
-function outcomes(runs: readonly TestRun[], name: string): string {
+function describeOutcomes(runs: readonly TestRun[], name: string): string {
   return runs
     .map(
       (run, n) =>
@@ -245,8 +256,8 @@ function fileFromTestName(name: string): string {
 function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;
   const share = (ms: number): string => `${Math.round((100 * ms) / run.ms)} %`;
-  const matters = (ms: number): boolean => ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
-  const slow = run.timed.filter((test) => !test.parent && matters(test.ms)).toSorted((a, b) => b.ms - a.ms);
+  const isSlow = (ms: number): boolean => ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
+  const slow = run.timed.filter((test) => !test.parent && isSlow(test.ms)).toSorted((a, b) => b.ms - a.ms);
   const name = (test: TimedTest): string =>
     test.file === '' || test.name.startsWith(test.file) ? test.name : `${test.file} > ${test.name}`;
   if (slow.length > 0) {

@@ -77,21 +77,21 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
 
 async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> {
   const graph = await moduleGraph(probe.question.files, async (path) => texts.get(path) ?? (await probe.read(path)));
-  const own = [...graph.modules.keys()].filter(isSource);
-  const edges = own.reduce(
+  const sourceModules = [...graph.modules.keys()].filter(isSource);
+  const edges = sourceModules.reduce(
     (sum, path) => sum + graph.modules.get(path)!.imports.filter(({ kind, path: to }) => kind !== 'path' && isSource(to)).length,
     0,
   );
   probe.measure({
     name: 'modules',
-    value: own.length,
+    value: sourceModules.length,
     unit: 'modules',
-    text: `${formatCount(own.length, 'module')} of source with ${formatCount(edges, 'import')} between them, and ${graph.modules.size - own.length} in tests, examples and tools`,
+    text: `${formatCount(sourceModules.length, 'module')} of source with ${formatCount(edges, 'import')} between them, and ${graph.modules.size - sourceModules.length} in tests, examples and tools`,
   });
   if (graph.leftOut > 0) probe.note(`import graph: ${formatCount(graph.leftOut, 'module')} left out`);
   const { shortest, groups } = findImportCycles(graph, isSource, await valuesNeeded(texts, graph));
   if (groups.length === 0) return;
-  const inside = groups.reduce((sum, group) => sum + group.length, 0);
+  const modulesInCycles = groups.reduce((sum, group) => sum + group.length, 0);
   const path = shortest.slice(0, -1);
   const names = path.map((module) => module.slice(module.lastIndexOf('/') + 1).replace(/\.[cm]?[jt]sx?$/, ''));
   const pattern = `(require\\(|from |import ).*(${[...new Set(names)].map((name) => name.replaceAll(/[^\w-]/g, '.')).join('|')})`;
@@ -100,8 +100,8 @@ async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> 
     title: `import cycle: ${shortest.join(' -> ')}`,
     detail:
       `These modules import each other at load time, so their behaviour depends on which is imported first.` +
-      (inside > path.length
-        ? `\n${formatCount(inside, 'module')} in ${formatCount(groups.length, 'group')} of such modules: ${groups.map((group) => group.slice(0, 6).join(', ')).join('; ')}`.slice(
+      (modulesInCycles > path.length
+        ? `\n${formatCount(modulesInCycles, 'module')} in ${formatCount(groups.length, 'group')} of such modules: ${groups.map((group) => group.slice(0, 6).join(', ')).join('; ')}`.slice(
             0,
             2000,
           )
@@ -131,14 +131,14 @@ async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGra
     // Match a specifier to a module by its last path segment. An index file is referred to by its directory name.
     const stem = to.replace(/(?:\/index)?(?:\.d)?\.[cm]?[jt]sx?$/, '');
     const name = stem.slice(stem.lastIndexOf('/') + 1);
-    const others = graph.modules.get(from)!.imports.length;
+    const importCount = graph.modules.get(from)!.imports.length;
     return [...specifiers].some(
       (one) =>
         one
           .replace(/(?:\/index)?\.[cm]?[jt]sx?$/, '')
           .split('/')
           .at(-1) === name ||
-        (others === 1 && one !== ''),
+        (importCount === 1 && one !== ''),
     );
   };
 }

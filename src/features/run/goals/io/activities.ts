@@ -120,7 +120,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
         };
         const found = new ProbeOutput(probe, deps);
         const lines = lineSplitter((line) => found.add(line));
-        const ran = await runGoalProgram(probe.argv, checkout, options, {
+        const execResult = await runGoalProgram(probe.argv, checkout, options, {
           file: ['SKEIN_PROBE_FILE', question],
           variables: await deps.services(),
           timeoutMs: timeoutMs + 2000, // the probe knows its deadline and should exit by itself
@@ -130,8 +130,8 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
         lines.end();
         if (io.signal.aborted) throw new ActivityError(`probe ${probe.name} was cancelled`, { retryable: true });
         return {
-          result: found.result(ran, Math.round(performance.now() - began)),
-          broke: ran.ended !== 'timed-out' && ran.exitCode !== 0,
+          result: found.result(execResult, Math.round(performance.now() - began)),
+          broke: execResult.ended !== 'timed-out' && execResult.exitCode !== 0,
         };
       },
     );
@@ -163,8 +163,8 @@ class ProbeOutput {
   readonly #tasks: work.TaskSpec[] = [];
   readonly #measures: work.Measure[] = [];
   readonly #notes: string[] = [];
-  #more = 0;
-  #bad = '';
+  #droppedCount = 0;
+  #firstInvalidLineReason = '';
 
   constructor(probe: work.ProbeSpec, listeners: Pick<ProbeDependencies, 'onFinding' | 'onProgress'>) {
     this.#probe = probe;
@@ -175,32 +175,35 @@ class ProbeOutput {
     const line = readProbeLine(text, this.#probe.goal);
     if (line === null) return;
     if (line.kind === 'progress') this.#listeners.onProgress?.(this.#probe.name, line.done, line.of);
-    else if (line.kind === 'bad') this.#bad ||= line.why;
+    else if (line.kind === 'bad') this.#firstInvalidLineReason ||= line.why;
     else if (line.kind === 'finding' && this.#findings.length < FINDINGS_MAX) {
       this.#findings.push(line.finding);
       this.#listeners.onFinding?.(this.#probe.name, line.finding);
     } else if (line.kind === 'task' && this.#tasks.length < TASKS_MAX) this.#tasks.push(line.task);
     else if (line.kind === 'measure' && this.#measures.length < MEASURES_MAX) this.#measures.push(line.measure);
     else if (line.kind === 'note' && this.#notes.length < NOTES_MAX) this.#notes.push(line.note);
-    else this.#more += 1;
+    else this.#droppedCount += 1;
   }
 
-  result(ran: ExecResult, durationMs: number): work.ProbeResult {
-    const stderr = ran.stderr.toString('utf8').trim().slice(-1000);
-    if (ran.ended === 'not-started')
-      throw new ActivityError(`probe ${this.#probe.name} did not start: ${ran.error}`, { retryable: ran.retryable ?? false });
+  result(execResult: ExecResult, durationMs: number): work.ProbeResult {
+    const stderr = execResult.stderr.toString('utf8').trim().slice(-1000);
+    if (execResult.ended === 'not-started')
+      throw new ActivityError(`probe ${this.#probe.name} did not start: ${execResult.error}`, {
+        retryable: execResult.retryable ?? false,
+      });
     const notes = [...this.#notes];
-    if (ran.ended === 'timed-out') notes.push('it reached its time limit, so its results are incomplete');
-    else if (ran.exitCode !== 0) {
-      const why = `probe ${this.#probe.name} ended with ${ran.exitCode ?? ran.ended}: ${stderr}`;
+    if (execResult.ended === 'timed-out') notes.push('it reached its time limit, so its results are incomplete');
+    else if (execResult.exitCode !== 0) {
+      const why = `probe ${this.#probe.name} ended with ${execResult.exitCode ?? execResult.ended}: ${stderr}`;
       if (this.#findings.length + this.#tasks.length + this.#measures.length === 0)
-        throw new ActivityError(why, { retryable: ran.retryable ?? false });
+        throw new ActivityError(why, { retryable: execResult.retryable ?? false });
       notes.push(why);
     }
-    if (this.#bad !== '') notes.push(`probe ${this.#probe.name} printed a line that cannot be used: ${this.#bad}`);
+    if (this.#firstInvalidLineReason !== '')
+      notes.push(`probe ${this.#probe.name} printed a line that cannot be used: ${this.#firstInvalidLineReason}`);
     return {
       findings: this.#findings,
-      more: this.#more,
+      more: this.#droppedCount,
       tasks: this.#tasks,
       measures: this.#measures,
       notes: notes.slice(0, NOTES_MAX),
@@ -257,10 +260,10 @@ async function judge(
   const { task } = payload;
   const shared = await ensureDirectory(sharedDirectory(deps.places, payload.run));
   const base = { ...payload, tree: await (await TreeEditor.open(io, deps.places, payload)).readTreeId(payload.base) };
-  return deps.checks.withCheckout(base, 'vet base', io, async (before) => {
+  return deps.checks.withCheckout(base, 'vet base', io, async (baseCheckout) => {
     const question: work.JudgeQuestion = {
       workspace: checkout.directory,
-      base: before.directory,
+      base: baseCheckout.directory,
       task,
       paths: payload.paths,
       shared,
@@ -270,7 +273,7 @@ async function judge(
       variables: await deps.services(),
       timeoutMs: JUDGE_MS_MAX,
       writable: [],
-      readable: [before.directory],
+      readable: [baseCheckout.directory],
     });
     if (io.signal.aborted) throw new ActivityError(`vetting of ${task.id} was cancelled`, { retryable: true });
     if (result.ended === 'not-started')

@@ -54,7 +54,7 @@ export async function runAffectedTests(
   const files = await listTrackedFiles(checkout.directory, options);
   const graph = await moduleGraph(files, read);
   const violations: work.Violation[] = [];
-  let ran = 0;
+  let filesRun = 0;
   for (const before of slow) {
     const { spec } = before;
     const tests = testFiles(spec, files);
@@ -69,22 +69,22 @@ export async function runAffectedTests(
     // `narrow` restricts the check's command to these test files, or returns null if it cannot.
     const command = narrow(spec, affectedFiles);
     if (command === null) continue;
-    ran += affectedFiles.length;
-    const part = { ...spec, command };
-    const failing = testsInState(await runCheck(part, checkout, options), 'fail').filter(
+    filesRun += affectedFiles.length;
+    const partialCheck = { ...spec, command };
+    const failing = testsInState(await runCheck(partialCheck, checkout, options), 'fail').filter(
       (name) => before.tests?.[name] === 'pass' && !payload.unstable.includes(`${spec.name}: ${name}`),
     );
     if (failing.length === 0) continue;
-    const again = await runCheck(part, checkout, options);
+    const secondRun = await runCheck(partialCheck, checkout, options);
     // Confirm that the tests pass in the same partial run on the change's base commit. The baseline is not enough: it may be from
     // a newer commit, and a partial run may lack a step that only the full check performs.
     const tree = await (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(payload.base);
-    const [base] = (await checks.runFresh({ ...payload, tree }, [part], 'vet base', io)).verdicts;
+    const [base] = (await checks.runFresh({ ...payload, tree }, [partialCheck], 'vet base', io)).verdicts;
     for (const name of failing)
-      if (again.tests?.[name] === 'fail' && base!.tests?.[name] === 'pass' && violations.length < VIOLATIONS_MAX)
+      if (secondRun.tests?.[name] === 'fail' && base!.tests?.[name] === 'pass' && violations.length < VIOLATIONS_MAX)
         violations.push({ rule: 'affected-test-failed', detail: `${spec.name}: ${name}` });
   }
-  return { files: ran, violations };
+  return { files: filesRun, violations };
 }
 
 /** Lists the checkout's tracked regular files, without links and submodules. */

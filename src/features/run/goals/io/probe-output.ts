@@ -33,13 +33,13 @@ export function readProbeLine(text: string, goal: string): ParsedProbeLine | nul
       ? { kind: 'progress', done, of }
       : { kind: 'bad', why: 'a progress line without `done` and `of`' };
   }
-  if (isObject(line.finding)) return finding(line.finding);
-  if (isObject(line.measure)) return measure(line.measure);
-  if (isObject(line.task)) return task(line.task, goal);
+  if (isObject(line.finding)) return parseFinding(line.finding);
+  if (isObject(line.measure)) return parseMeasure(line.measure);
+  if (isObject(line.task)) return parseTask(line.task, goal);
   return { kind: 'bad', why: `neither finding, task, measure nor note: ${text.slice(0, 100)}` };
 }
 
-function finding(value: Record<string, unknown>): ParsedProbeLine {
+function parseFinding(value: Record<string, unknown>): ParsedProbeLine {
   const { kind, title, detail = '', path = null, line = null, show } = value;
   if (typeof kind !== 'string' || !/^[a-z][a-z-]{0,39}$/.test(kind))
     return { kind: 'bad', why: 'a finding whose kind is not a lower-case word' };
@@ -58,7 +58,7 @@ function finding(value: Record<string, unknown>): ParsedProbeLine {
   };
 }
 
-function measure(value: Record<string, unknown>): ParsedProbeLine {
+function parseMeasure(value: Record<string, unknown>): ParsedProbeLine {
   const { name, value: number, unit = '', text } = value;
   if (typeof name !== 'string' || !/^[a-z][a-z-]{0,59}$/.test(name)) return { kind: 'bad', why: 'a measure without a name' };
   if (typeof number !== 'number' || !Number.isSafeInteger(Math.round(number)) || typeof text !== 'string')
@@ -70,7 +70,7 @@ function measure(value: Record<string, unknown>): ParsedProbeLine {
   };
 }
 
-function task(value: Record<string, unknown>, goal: string): ParsedProbeLine {
+function parseTask(value: Record<string, unknown>, goal: string): ParsedProbeLine {
   const title = typeof value.title === 'string' ? oneLine(value.title).slice(0, TITLE_MAX) : '';
   const spec = {
     needs: [],

@@ -25,7 +25,7 @@ export type ToolName =
   | 'black';
 
 /** Each tool's options that take a value in the next word. */
-const VALUED: Readonly<Record<string, RegExp>> = {
+const OPTIONS_WITH_VALUE: Readonly<Record<string, RegExp>> = {
   eslint:
     /^(?:-c|--config|--ext|--rulesdir|--plugin|--parser|--parser-options|--resolve-plugins-relative-to|--ignore-path|--ignore-pattern|--rule|--env|--global|--flag|--concurrency|--suppressions-location)$/,
   oxlint: /^(?:-c|--config|--tsconfig|-A|-W|-D|--allow|--warn|--deny|--ignore-path|--ignore-pattern|--threads)$/,
@@ -37,12 +37,12 @@ const VALUED: Readonly<Record<string, RegExp>> = {
     /^(?:--config|-l|--line-length|-t|--target-version|--include|--exclude|--extend-exclude|--force-exclude|-W|--workers|--required-version)$/,
 };
 /**
- * Options to drop because they affect output, write files or use a cache. Those in `REPORT_VALUED` take a value in the next word,
- * and those in `REPORT` do not.
+ * Options to drop because they affect output, write files or use a cache. Those in `DROPPED_WITH_VALUE` take a value in the next word,
+ * and those in `DROPPED_FLAGS` do not.
  */
-const REPORT_VALUED =
+const DROPPED_WITH_VALUE =
   /^(?:-f|--format|--formatter|-o|--output-file|--output-format|--cache-location|--cache-strategy|--cache-file|--max-warnings|--reporter|--fix-type)$/;
-const REPORT =
+const DROPPED_FLAGS =
   /^(?:--fix|--fix-dry-run|--write|-w|--apply|--check|-c|-l|--list-different|--diff|--cache|--color|--no-color|--colors|-v|--verbose|--stats|--quiet-exit|(?:--format|--formatter|--output-format|--output-file|--cache-\w+|--max-warnings|--reporter|--fix-type)=.*)$/;
 
 /** Returns null unless `command` is a plain invocation of one supported linter. */
@@ -72,14 +72,14 @@ export function lintCommand(command: string): LintCommand | null {
     rest = rest.slice(1);
   } else if (!/^(?:eslint|oxlint|prettier|standard|semistandard|ts-standard|black)$/.test(name)) return null;
   if (name === 'prettier' && !rest.some((word) => /^(?:-c|--check|-l|--list-different)$/.test(word))) return null;
-  const valued = VALUED[name.replace(/^(?:semi|ts-)/, '').replace(' format', '')]!;
+  const valued = OPTIONS_WITH_VALUE[name.replace(/^(?:semi|ts-)/, '').replace(' format', '')]!;
   const paths: string[] = [];
   for (let i = 0; i < rest.length; i += 1) {
     const word = rest[i]!;
     // `-c` names a config file for most tools, but means `--check` for prettier.
     if (valued.test(word) && !(name === 'prettier' && word === '-c')) options.push(word, ...rest.slice((i += 1), i + 1));
-    else if (REPORT_VALUED.test(word)) i += 1;
-    else if (REPORT.test(word)) continue;
+    else if (DROPPED_WITH_VALUE.test(word)) i += 1;
+    else if (DROPPED_FLAGS.test(word)) continue;
     else if (word.startsWith('-')) options.push(word);
     else paths.push(word);
   }

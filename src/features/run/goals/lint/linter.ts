@@ -33,7 +33,7 @@ interface Tool {
   readonly report: readonly string[];
   readonly fix: readonly string[];
   /** Parses the tool's output. Returns null if it is not a valid report. */
-  read(ended: ChildResult): readonly LintFinding[] | null;
+  read(result: ChildResult): readonly LintFinding[] | null;
   /** True if the report does not say which findings are fixable. */
   readonly silentAboutFixes: boolean;
   /** True for an npm package, and false for a Python tool. */
@@ -173,11 +173,11 @@ export class Linter {
   readonly command: LintCommand;
   /** Relative to the repository root, which is ''. */
   readonly directory: string;
-  readonly #top: string;
+  readonly #checkoutRoot: string;
   readonly #tool: Tool;
 
-  constructor(top: string, directory: string, command: LintCommand) {
-    this.#top = top;
+  constructor(checkoutRoot: string, directory: string, command: LintCommand) {
+    this.#checkoutRoot = checkoutRoot;
     this.directory = directory;
     this.command = command;
     this.#tool = TOOLS[command.tool];
@@ -189,7 +189,7 @@ export class Linter {
   }
 
   async installed(): Promise<boolean> {
-    return (await this.#bin()) !== null;
+    return (await this.#findExecutable()) !== null;
   }
 
   /** Lints `files`, or the paths in the repository's own command if `files` is null. */
@@ -199,16 +199,16 @@ export class Linter {
     const fixable = new Set<string>();
     let ms = 0;
     for (const part of chunks(files)) {
-      const ended = await this.#run(this.#tool.report, part, timeoutMs);
-      if (typeof ended === 'string') return { ok: false, why: ended };
-      ms += ended.ms;
-      if (ended.ended !== 'exit')
+      const result = await this.#run(this.#tool.report, part, timeoutMs);
+      if (typeof result === 'string') return { ok: false, why: result };
+      ms += result.ms;
+      if (result.ended !== 'exit')
         return {
           ok: false,
-          why: ended.ended === 'timed-out' ? 'it timed out' : `it was stopped (${ended.ended})`,
+          why: result.ended === 'timed-out' ? 'it timed out' : `it was stopped (${result.ended})`,
         };
-      const findings = this.#tool.read(ended);
-      if (findings === null) return { ok: false, why: firstLine(ended) };
+      const findings = this.#tool.read(result);
+      if (findings === null) return { ok: false, why: firstLine(result) };
       for (const { path, rule, line, fixable: isFixable } of findings) {
         const relativePath = this.#relativePath(path);
         if (relativePath === null) continue;
@@ -236,35 +236,35 @@ export class Linter {
             'problem,suggestion,layout',
           ];
     for (const part of chunks(files)) {
-      const ended = await this.#run([...this.#tool.fix, ...off], part, timeoutMs);
-      if (typeof ended === 'string') return ended;
-      if (ended.ended !== 'exit') return `it was stopped (${ended.ended})`;
-      if ((ended.code ?? 0) > 1) return firstLine(ended);
+      const result = await this.#run([...this.#tool.fix, ...off], part, timeoutMs);
+      if (typeof result === 'string') return result;
+      if (result.ended !== 'exit') return `it was stopped (${result.ended})`;
+      if ((result.code ?? 0) > 1) return firstLine(result);
     }
     return null;
   }
 
   /** Runs the linter with `extra` options. Returns an error message if it is not installed. */
   async #run(extra: readonly string[], files: readonly string[] | null, timeoutMs: number): Promise<ChildResult | string> {
-    const bin = await this.#bin();
+    const bin = await this.#findExecutable();
     if (bin === null) return `${this.command.tool} is not installed`;
-    const below = this.directory === '' ? 0 : this.directory.length + 1;
-    const paths = files === null ? this.command.paths : files.map((file) => `./${file.slice(below)}`);
+    const prefixLength = this.directory === '' ? 0 : this.directory.length + 1;
+    const paths = files === null ? this.command.paths : files.map((file) => `./${file.slice(prefixLength)}`);
     return runChild({
       command: [bin, ...this.command.options, ...extra, ...paths],
-      cwd: join(this.#top, this.directory),
-      top: this.#top,
+      cwd: join(this.#checkoutRoot, this.directory),
+      top: this.#checkoutRoot,
       timeoutMs,
       env: this.command.env,
     });
   }
 
-  async #bin(): Promise<string | null> {
+  async #findExecutable(): Promise<string | null> {
     const name = this.command.tool.split(' ')[0]!;
     const candidates: string[] = [];
-    for (let at = join(this.#top, this.directory); ; at = dirname(at)) {
+    for (let at = join(this.#checkoutRoot, this.directory); ; at = dirname(at)) {
       candidates.push(join(at, 'node_modules', '.bin', name), join(at, '.venv', 'bin', name), join(at, 'venv', 'bin', name));
-      if (at === this.#top || at === dirname(at)) break;
+      if (at === this.#checkoutRoot || at === dirname(at)) break;
     }
     // Python tools are often installed globally, so search PATH for them. npm tools must come from the repository.
     if (!this.#tool.npm) candidates.push(...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)));
@@ -280,8 +280,8 @@ export class Linter {
   }
 
   #relativePath(path: string): string | null {
-    const from = isAbsolute(path) ? path : join(this.#top, this.directory, path);
-    const relativePath = relative(this.#top, from);
+    const from = isAbsolute(path) ? path : join(this.#checkoutRoot, this.directory, path);
+    const relativePath = relative(this.#checkoutRoot, from);
     return relativePath.startsWith('..') ? null : relativePath;
   }
 }

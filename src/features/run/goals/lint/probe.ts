@@ -18,8 +18,8 @@ import type { LintJob } from './job.ts';
 import { Linter, type Report } from './linter.ts';
 
 /** Keeps each task small enough to review in one go. */
-const CLUSTER_FILES_MAX = 25;
-const CLUSTER_FINDINGS_MAX = 200;
+const FILES_PER_TASK_MAX = 25;
+const FINDINGS_PER_TASK_MAX = 200;
 /** The task contract limits the size of `input`. This stays below that limit with some margin. */
 const INPUT_MAX = 14_000;
 const NAMED_FILES_MAX = 5;
@@ -66,21 +66,21 @@ async function main({ question, note, left }: Probe): Promise<void> {
     }
     const found = [...before.counts.keys()].filter((path) => files.has(path));
     const total = sum(found.flatMap((path) => [...before.counts.get(path)!.values()]));
-    const without = isExplicit ? [] : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
-    const hasNoFixes = before.fixable !== null && [...before.fixable].every((rule) => without.includes(rule));
-    const repairs = total === 0 || hasNoFixes ? [] : await tryRepairs(linter, before, found, without);
+    const excludedRules = isExplicit ? [] : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
+    const hasNoFixes = before.fixable !== null && [...before.fixable].every((rule) => excludedRules.includes(rule));
+    const repairs = total === 0 || hasNoFixes ? [] : await tryRepairs(linter, before, found, excludedRules);
     if (typeof repairs === 'string') {
       note(`${name} could not apply its fixes: ${repairs}`);
       continue;
     }
-    if (without.length > 0)
-      note(`${name}: fixes for ${without.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
+    if (excludedRules.length > 0)
+      note(`${name}: fixes for ${excludedRules.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
     if (repairs.length === 0) {
       const rest = total === 0 ? 'no findings' : `${formatCount(total, 'finding')}, none with an automatic fix`;
       note(`${name}: ${rest} (${formatDuration(performance.now() - began)})`);
       continue;
     }
-    report(linter, before, repairs, without, mends, question.goal);
+    report(linter, before, repairs, excludedRules, mends, question.goal);
   }
 }
 
@@ -106,7 +106,7 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
   if (!isExplicit) return known;
   const has = (tool: string, directory: string): boolean =>
     known.some(({ linter }) => linter.command.tool === tool && linter.directory === directory);
-  for (const [tool, settings, line] of SETTINGS)
+  for (const [tool, settings, line] of LINTER_CONFIGS)
     for (const path of question.files) {
       const directory = dirname(path) === '.' ? '' : dirname(path);
       if (!settings.test(path.slice(path.lastIndexOf('/') + 1)) || has(tool, directory) || has(tool, '')) continue;
@@ -117,7 +117,7 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
 }
 
 /** For each linter: its name, the pattern of its configuration files and its default command. */
-const SETTINGS: readonly (readonly [string, RegExp, string])[] = [
+const LINTER_CONFIGS: readonly (readonly [string, RegExp, string])[] = [
   ['eslint', /^(?:eslint\.config\.[cm]?[jt]s|\.eslintrc(?:\.(?:[cm]?js|json|ya?ml))?)$/, 'eslint .'],
   ['oxlint', /^\.?oxlintrc\.json$/, 'oxlint'],
   ['biome', /^biome\.jsonc?$/, 'biome check .'],
@@ -132,18 +132,18 @@ async function tryRepairs(
   linter: Linter,
   before: Report,
   found: readonly string[],
-  without: readonly string[],
+  excludedRules: readonly string[],
 ): Promise<readonly Repair[] | string> {
   const { workspace } = probe.question;
   const candidates = found.filter(
     (path) =>
       before.fixable === null ||
-      [...before.counts.get(path)!.keys()].some((rule) => before.fixable!.has(rule) && !without.includes(rule)),
+      [...before.counts.get(path)!.keys()].some((rule) => before.fixable!.has(rule) && !excludedRules.includes(rule)),
   );
   const texts = new Map<string, string>();
   for (const path of candidates) texts.set(path, await readFile(join(workspace, path), 'utf8'));
   try {
-    const failed = await linter.fix(candidates, without, probe.left());
+    const failed = await linter.fix(candidates, excludedRules, probe.left());
     if (failed !== null) return failed;
     const changed: string[] = [];
     for (const [path, text] of texts) if ((await readFile(join(workspace, path), 'utf8')) !== text) changed.push(path);
@@ -178,17 +178,17 @@ function report(
   linter: Linter,
   before: Report,
   repairs: readonly Repair[],
-  without: readonly string[],
+  excludedRules: readonly string[],
   mends: string | null,
   goal: string,
 ): void {
   const { tool } = linter.command;
-  const clusters = groupIntoTasks(repairs, linter, before, without);
+  const groups = groupIntoTasks(repairs, linter, before, excludedRules);
   const byRule = new Map<string, Repair[]>();
   for (const repair of repairs) for (const rule of repair.gone.keys()) byRule.set(rule, [...(byRule.get(rule) ?? []), repair]);
-  const show = (files: readonly Repair[]): string => {
-    const below = linter.directory === '' ? 0 : linter.directory.length + 1;
-    const named = files.length <= NAMED_FILES_MAX ? files.map(({ path }) => path.slice(below)) : linter.command.paths;
+  const displayCommandFor = (files: readonly Repair[]): string => {
+    const prefixLength = linter.directory === '' ? 0 : linter.directory.length + 1;
+    const named = files.length <= NAMED_FILES_MAX ? files.map(({ path }) => path.slice(prefixLength)) : linter.command.paths;
     const flag = tool === 'prettier' || tool === 'black' ? ['--check'] : [];
     return inDirectory(
       linter.directory,
@@ -197,9 +197,10 @@ function report(
         .join(' '),
     );
   };
-  const where = (files: readonly Repair[]): string => (files.length === 1 ? files[0]!.path : formatCount(files.length, 'file'));
+  const describeFiles = (files: readonly Repair[]): string =>
+    files.length === 1 ? files[0]!.path : formatCount(files.length, 'file');
   // Group the findings by rule or by task, whichever gives the shorter list.
-  if (byRule.size <= Math.max(clusters.length, RULES_LISTED_MAX))
+  if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX))
     for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
       const count = sum(files.map((file) => file.gone.get(rule)!));
       const first = files[0]!;
@@ -207,7 +208,7 @@ function report(
       const title =
         rule === 'format'
           ? `${formatCount(files.length, 'file')} not formatted by ${tool}`
-          : `${tool} can fix ${formatCount(count, 'finding')} of ${rule} in ${where(files)}`;
+          : `${tool} can fix ${formatCount(count, 'finding')} of ${rule} in ${describeFiles(files)}`;
       probe.finding({
         kind: 'fixable',
         title,
@@ -220,20 +221,20 @@ function report(
           .join('\n'),
         path: files.length === 1 ? first.path : null,
         line: files.length === 1 ? line : null,
-        show: show(files),
+        show: displayCommandFor(files),
       });
     }
   else
-    for (const files of clusters)
+    for (const files of groups)
       probe.finding({
         kind: 'fixable',
-        title: `${tool} can fix ${formatCount(sum(files.map(({ count }) => count)), 'finding')} in ${where(files)} (${summarizeRules(files)})`,
+        title: `${tool} can fix ${formatCount(sum(files.map(({ count }) => count)), 'finding')} in ${describeFiles(files)} (${summarizeRules(files)})`,
         detail: files.map(({ path, count }) => `${path}: ${count}`).join('\n'),
         path: files.length === 1 ? files[0]!.path : null,
         line: null,
-        show: show(files),
+        show: displayCommandFor(files),
       });
-  clusters.forEach((files, n) => {
+  groups.forEach((files, n) => {
     const count = sum(files.map((file) => file.count));
     probe.task(
       buildTask({
@@ -241,44 +242,49 @@ function report(
           0,
           200,
         ),
-        title: `fix ${formatCount(count, `${tool} finding`)} in ${where(files)} (${summarizeRules(files)})`.slice(0, 500),
-        text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${show(files)}\n`,
+        title: `fix ${formatCount(count, `${tool} finding`)} in ${describeFiles(files)} (${summarizeRules(files)})`.slice(0, 500),
+        text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${displayCommandFor(files)}\n`,
         claims: files.map(({ path }) => literalClaim(path)),
         rivals: ['lint-fix'],
         judge: programArgv(import.meta.url, './judge'),
         mends,
         estimate: Math.round(before.ms) + 1000,
-        input: JSON.stringify(buildJob(files, linter, before, without)),
+        input: JSON.stringify(buildJob(files, linter, before, excludedRules)),
       }),
     );
   });
 }
 
-function buildJob(files: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): LintJob {
+function buildJob(files: readonly Repair[], linter: Linter, before: Report, excludedRules: readonly string[]): LintJob {
   return {
     directory: linter.directory,
     command: linter.command,
     files: files.map(({ path }) => path),
-    without,
+    without: excludedRules,
     before: Object.fromEntries(files.map(({ path }) => [path, Object.fromEntries(before.counts.get(path)!)])),
   };
 }
 
 /** Groups files in path order into tasks that are small enough to review and fit the task contract. */
-function groupIntoTasks(repairs: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): Repair[][] {
-  const clusters: Repair[][] = [];
+function groupIntoTasks(
+  repairs: readonly Repair[],
+  linter: Linter,
+  before: Report,
+  excludedRules: readonly string[],
+): Repair[][] {
+  const groups: Repair[][] = [];
   for (const repair of repairs.toSorted((a, b) => (a.path < b.path ? -1 : 1))) {
-    const last = clusters.at(-1);
+    const last = groups.at(-1);
     const next = [...(last ?? []), repair];
     const fits =
       last !== undefined &&
-      next.length <= CLUSTER_FILES_MAX &&
-      sum(next.map(({ count }) => count)) <= CLUSTER_FINDINGS_MAX &&
-      JSON.stringify(buildJob(next, linter, before, without)).length <= INPUT_MAX;
+      next.length <= FILES_PER_TASK_MAX &&
+      sum(next.map(({ count }) => count)) <= FINDINGS_PER_TASK_MAX &&
+      JSON.stringify(buildJob(next, linter, before, excludedRules)).length <= INPUT_MAX;
     if (fits) last.push(repair);
-    else clusters.push([repair]);
+    else groups.push([repair]);
   }
-  return clusters;
+  return groups;
 }
 
 function summarizeRules(files: readonly Repair[]): string {

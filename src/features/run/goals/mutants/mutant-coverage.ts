@@ -38,11 +38,11 @@ export class MutantCoverage {
   #timer: ReturnType<typeof setInterval> | null = null;
   #reading: Promise<void> = Promise.resolve();
 
-  constructor(directory: string, top: string, mutants: readonly Mutant[], tests: readonly string[]) {
+  constructor(directory: string, checkoutRoot: string, mutants: readonly Mutant[], tests: readonly string[]) {
     this.#directory = directory;
-    this.#tests = new Map(tests.map((path) => [pathToFileURL(join(top, path)).href, path]));
+    this.#tests = new Map(tests.map((path) => [pathToFileURL(join(checkoutRoot, path)).href, path]));
     for (const mutant of mutants) {
-      const url = pathToFileURL(join(top, mutant.path)).href;
+      const url = pathToFileURL(join(checkoutRoot, mutant.path)).href;
       this.#byUrl.set(url, [...(this.#byUrl.get(url) ?? []), mutant]);
     }
   }
@@ -110,8 +110,8 @@ export class MutantCoverage {
 
   #addReport(scripts: readonly Script[]): void {
     this.#reports += 1;
-    const own = scripts.flatMap(({ url }) => this.#tests.get(url) ?? []);
-    const test = own.length === 1 ? own[0]! : null;
+    const testFilesLoaded = scripts.flatMap(({ url }) => this.#tests.get(url) ?? []);
+    const test = testFilesLoaded.length === 1 ? testFilesLoaded[0]! : null;
     if (test !== null) this.#seen.add(test);
     for (const script of scripts)
       for (const mutant of this.#byUrl.get(script.url) ?? []) {

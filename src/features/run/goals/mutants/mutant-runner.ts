@@ -90,9 +90,9 @@ export class MutantRunner {
     }
     if (suites.every(({ reach }) => reach?.loadsNoSources === true))
       return abort('the tests load none of the source files; they may run build output instead');
-    const trials = new MutantRunner([top], suites, graph, left, temp);
-    await trials.#addLanes(await copies);
-    return trials;
+    const runner = new MutantRunner([top], suites, graph, left, temp);
+    await runner.#addLanes(await copies);
+    return runner;
   }
 
   get lanes(): number {
@@ -143,9 +143,9 @@ export class MutantRunner {
     try {
       await writeFile(file, applyMutant(text, mutant));
       for (const { suite, files } of stages) {
-        const { expected, bound } = estimateTimes(suite, files);
-        if (this.#timeLeft() < Math.min(bound, expected * 1.5)) return { fate: 'undecided' };
-        const ended = await run(lane, suite, files, Math.min(bound, this.#timeLeft()));
+        const { expected, bound: timeoutMs } = estimateTimes(suite, files);
+        if (this.#timeLeft() < Math.min(timeoutMs, expected * 1.5)) return { fate: 'undecided' };
+        const ended = await runTests(lane, suite, files, Math.min(timeoutMs, this.#timeLeft()));
         if (ended === 'failed') return { fate: 'killed' };
         if (ended === 'hung') return this.#timeLeft() > 0 ? { fate: 'killed' } : { fate: 'undecided' };
         ran = files === null || ran === null ? null : ran + files.length;
@@ -174,10 +174,15 @@ export class MutantRunner {
         .map((files) => ({ suite, files }));
       return elsewhere ? [...stages.slice(0, 1), whole] : stages;
     }
-    const seen = affectedTests(this.#graph, suite.tests, [mutant.path]).tests;
-    if (seen === null || seen.length === 0 || seen.length > suite.tests.length / 2 || narrow(suite.check, seen) === null)
+    const affected = affectedTests(this.#graph, suite.tests, [mutant.path]).tests;
+    if (
+      affected === null ||
+      affected.length === 0 ||
+      affected.length > suite.tests.length / 2 ||
+      narrow(suite.check, affected) === null
+    )
       return [whole];
-    return [{ suite, files: prioritizeTests(seen, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
+    return [{ suite, files: prioritizeTests(affected, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
   }
 
   /**
@@ -188,7 +193,7 @@ export class MutantRunner {
     const lanes = [...this.#lanes, ...copies];
     const cheapest = this.#suites.toSorted((a, b) => a.wholeMs - b.wholeMs)[0]!;
     if (this.#timeLeft() < cheapest.wholeMs * 6) return;
-    const ends = await Promise.all(lanes.map((lane) => run(lane, cheapest, null, 3 * cheapest.wholeMs + 2000)));
+    const ends = await Promise.all(lanes.map((lane) => runTests(lane, cheapest, null, 3 * cheapest.wholeMs + 2000)));
     if (ends.every((end) => end === 'passed')) this.#lanes.push(...copies);
   }
 }
@@ -209,8 +214,8 @@ function estimateTimes({ tests, wholeMs, fileMs }: Suite, files: readonly string
 /** Orders the tests: those named after the mutated file first, then the fastest. */
 function prioritizeTests(tests: readonly string[], path: string, fileMs: ReadonlyMap<string, number>): string[] {
   const name = basename(path).replace(/\..*$/, '');
-  const far = (test: string): number => (name !== 'index' && basename(test).includes(name) ? 0 : 1);
-  return tests.toSorted((a, b) => far(a) - far(b) || (fileMs.get(a) ?? 0) - (fileMs.get(b) ?? 0));
+  const nameMismatch = (test: string): number => (name !== 'index' && basename(test).includes(name) ? 0 : 1);
+  return tests.toSorted((a, b) => nameMismatch(a) - nameMismatch(b) || (fileMs.get(a) ?? 0) - (fileMs.get(b) ?? 0));
 }
 
 /**
@@ -259,7 +264,7 @@ async function measureSuite(
 }
 
 /** Runs `files`, or the whole suite if null, in one lane. `narrow` rewrites the check's command to run only those files. */
-async function run(
+async function runTests(
   lane: string,
   suite: Suite,
   files: readonly string[] | null,

@@ -120,9 +120,9 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     const right = node.right.getText(source);
     if (ENVIRONMENT_CHECK.test(left) || ENVIRONMENT_CHECK.test(right)) return;
     if ((from === '+' || from === '-') && !isArithmetic(node)) return;
-    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinimum(node, left, right) || isEqualityHandled(node, left, right)))
+    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinOrMax(node, left, right) || isEqualityHandled(node, left, right)))
       return;
-    add(node.operatorToken, to, `${from} were ${to}`, 1, node);
+    addMutant(node.operatorToken, to, `${from} were ${to}`, 1, node);
   }
 
   /** Whether a `+` or `-` is numeric. Replacing `+` with `-` in a string concatenation is not a realistic mistake. */
@@ -158,7 +158,7 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
   }
 
   /** Detects a minimum or maximum, such as `a < b ? a : b` or `if (a < b) b = a`, where `<` and `<=` give the same result. */
-  function isMinimum(node: ts.BinaryExpression, left: string, right: string): boolean {
+  function isMinOrMax(node: ts.BinaryExpression, left: string, right: string): boolean {
     const { parent } = node;
     if (parser.isConditionalExpression(parent) && parent.condition === node) {
       const branches = [parent.whenTrue.getText(source), parent.whenFalse.getText(source)];
@@ -201,7 +201,7 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     )
       return;
     const to = node.kind === K.TrueKeyword ? 'false' : 'true';
-    add(node, to, `${node.getText(source)} were ${to}`, 2);
+    addMutant(node, to, `${node.getText(source)} were ${to}`, 2);
   }
 
   // Removes an early return (the last statement of an `if` without `else`), or makes any other return give `undefined`.
@@ -212,12 +212,12 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
         ? node.parent.parent
         : null;
     const value = node.expression?.getText(source) ?? '';
-    if (guard !== null && guard.elseStatement === undefined && isFollowed(guard)) {
+    if (guard !== null && guard.elseStatement === undefined && hasFollowingStatements(guard)) {
       const condition = guard.expression.getText(source);
       if (CACHE_NAME.test(condition) || CACHE_NAME.test(value) || ENVIRONMENT_CHECK.test(condition)) return;
       // A guard such as `if (Array.isArray(list)) return list` is a shortcut, and the remaining code often gives the same result.
       if (node.expression !== undefined && parser.isIdentifier(node.expression) && condition.includes(value)) return;
-      add(node, ';', 'the early return were gone', 2);
+      addMutant(node, ';', 'the early return were gone', 2);
       return;
     }
     const { expression } = node;
@@ -228,11 +228,11 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
       return;
     if (value === 'undefined' || (parser.isCallExpression(expression) && CALLBACK.test(expression.expression.getText(source))))
       return;
-    add(expression, 'undefined', `undefined were returned instead of ${value.length > 40 ? 'the value' : value}`, 2);
+    addMutant(expression, 'undefined', `undefined were returned instead of ${value.length > 40 ? 'the value' : value}`, 2);
   }
 
   /** Whether statements follow the `if`, so that removing its early return makes a difference. */
-  function isFollowed(statement: ts.IfStatement): boolean {
+  function hasFollowingStatements(statement: ts.IfStatement): boolean {
     const { parent } = statement;
     return (parser.isBlock(parent) || parser.isCaseOrDefaultClause(parent)) && parent.statements.at(-1) !== statement;
   }
@@ -249,10 +249,10 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
       parser.isCallExpression(parent) &&
       /\.(?:slice|substring|substr|charAt|charCodeAt|codePointAt|at|splice|subarray)$/.test(parent.expression.getText(source));
     const to = String(Number(node.text) + 1);
-    if (compared || isIndexArgument) add(node, to, `${node.text} were ${to}`, 1);
+    if (compared || isIndexArgument) addMutant(node, to, `${node.text} were ${to}`, 1);
   }
 
-  function add(node: ts.Node, to: string, says: string, rank: Mutant['rank'], within: ts.Node = node): void {
+  function addMutant(node: ts.Node, to: string, says: string, rank: Mutant['rank'], within: ts.Node = node): void {
     const start = node.getStart(source);
     const from = text.slice(start, node.getEnd());
     const { line } = source.getLineAndCharacterOfPosition(start);
@@ -277,13 +277,13 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
 function ignoredLines(text: string): (line: number) => boolean {
   const lines = text.split('\n');
   const out = new Set<number>();
-  let open = false;
+  let inIgnoredBlock = false;
   lines.forEach((line, n) => {
-    if (open) out.add(n);
+    if (inIgnoredBlock) out.add(n);
     for (const [, directive, what, count] of line.matchAll(COVERAGE_COMMENT)) {
       if (what === 'file') for (let i = 0; i < lines.length; i += 1) out.add(i);
-      else if (what === 'start' || directive === 'disable') open = true;
-      else if (what === 'stop' || directive === 'enable') open = false;
+      else if (what === 'start' || directive === 'disable') inIgnoredBlock = true;
+      else if (what === 'stop' || directive === 'enable') inIgnoredBlock = false;
       else for (let i = n; i <= n + (count === undefined ? blockLength(lines, n + 1) : Number(count)); i += 1) out.add(i);
     }
   });

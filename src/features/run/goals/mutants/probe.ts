@@ -55,9 +55,9 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     return;
   }
   // Do not start unless there is time for one unmodified run with coverage, plus ten mutants that each run part of the suite.
-  const running = passing.filter((check) => !isTypeOnlyCheck(check));
-  const baselineMs = running.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
-  if (baselineMs * (running.every(supportsCoverage) ? 1.6 : 3) > left()) {
+  const runtimeChecks = passing.filter((check) => !isTypeOnlyCheck(check));
+  const baselineMs = runtimeChecks.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
+  if (baselineMs * (runtimeChecks.every(supportsCoverage) ? 1.6 : 3) > left()) {
     reportUnmeasured(`the tests take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`);
     return;
   }
@@ -70,10 +70,10 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     return;
   }
   const sources = await withoutLintIgnored(question.workspace, '', question.files.filter(isSource));
-  const others = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
-  if (others > 0)
+  const otherLanguageFiles = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
+  if (otherLanguageFiles > 0)
     note(
-      `mutants: only JavaScript and TypeScript are mutated; ${formatCount(others, 'file')} in other languages ${others === 1 ? 'was' : 'were'} skipped`,
+      `mutants: only JavaScript and TypeScript are mutated; ${formatCount(otherLanguageFiles, 'file')} in other languages ${otherLanguageFiles === 1 ? 'was' : 'were'} skipped`,
     );
   const texts = new Map<string, string>();
   for (const path of sources.slice(0, SOURCES_MAX)) texts.set(path, (await read(path)) ?? '');
@@ -87,34 +87,35 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   }
   const sample = drawSample(all, SAMPLE, hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')));
   const { files: hotFiles, why } = await mostChangedFiles(probe, [...texts.keys()]);
-  const wanted = extraCandidates(all, hotFiles, sample);
+  const extraMutants = extraCandidates(all, hotFiles, sample);
 
-  const trials = await MutantRunner.open(question.workspace, running, question.files, [...sample, ...wanted], left);
-  if (typeof trials === 'string') {
-    reportUnmeasured(trials);
+  const runner = await MutantRunner.open(question.workspace, runtimeChecks, question.files, [...sample, ...extraMutants], left);
+  if (typeof runner === 'string') {
+    reportUnmeasured(runner);
     return;
   }
   try {
     const outcomes = new Map<Mutant, MutantOutcome>();
-    await trials.tryAll(sample, (mutant, fate) => {
+    await runner.tryAll(sample, (mutant, fate) => {
       outcomes.set(mutant, fate);
       probe.progress(outcomes.size, sample.length);
     });
     reportMutationScore(
       sample.filter((mutant) => outcomes.has(mutant)).map((mutant) => outcomes.get(mutant)!.fate),
-      running,
-      trials.wholeMs,
+      runtimeChecks,
+      runner.wholeMs,
     );
 
     const reported = { all: 0, byFile: new Map<string, number>(), lines: new Set<string>() };
-    const full = (path: string): boolean => (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
+    const hasMaxFindings = (path: string): boolean => (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
     // Reports an undetected mutant, at most once per line and within the limits on findings.
-    const consider = (mutant: Mutant, fate: MutantOutcome): void => {
+    const reportIfUndetected = (mutant: Mutant, fate: MutantOutcome): void => {
       outcomes.set(mutant, fate);
-      if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || full(mutant.path)) return;
+      if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || hasMaxFindings(mutant.path))
+        return;
       const at = `${mutant.path}:${mutant.line}`;
       if (reported.lines.has(at) || (mutant.rank > 1 && fate.fate !== 'unreached')) return;
-      if (!reportUndetected(mutant, fate, texts.get(mutant.path)!, why.get(mutant.path) ?? '', running)) return;
+      if (!reportUndetected(mutant, fate, texts.get(mutant.path)!, why.get(mutant.path) ?? '', runtimeChecks)) return;
       reported.all += 1;
       reported.lines.add(at);
       reported.byFile.set(mutant.path, (reported.byFile.get(mutant.path) ?? 0) + 1);
@@ -124,20 +125,20 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       const fate = outcomes.get(mutant);
       if (fate === undefined || !hotFiles.includes(mutant.path)) continue;
       lines.add(`${mutant.path}:${mutant.line}`);
-      consider(mutant, fate);
+      reportIfUndetected(mutant, fate);
     }
     const fromSample = reported.all;
     // Second phase: try the extra mutants, except on lines that the sample has covered.
-    const rest = wanted.filter(
-      (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || trials.isUnreached(mutant)),
+    const rest = extraMutants.filter(
+      (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || runner.isUnreached(mutant)),
     );
     let tried = 0;
-    await trials.tryAll(
+    await runner.tryAll(
       rest,
       (mutant, fate) => {
         tried += 1;
         probe.progress(tried, rest.length);
-        consider(mutant, fate);
+        reportIfUndetected(mutant, fate);
       },
       () => reported.all >= FINDINGS_MAX,
     );
@@ -149,7 +150,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     if (reported.all === 0 && tried + lines.size >= SAMPLE_MIN)
       note(`the tests killed all ${formatCount(tried + lines.size, 'mutant')} tried in ${hotFiles.join(', ')}`);
   } finally {
-    await trials.close();
+    await runner.close();
   }
 }
 

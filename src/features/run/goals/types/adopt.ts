@@ -83,9 +83,9 @@ export function adoptProposals(
   const original = compiler.text(path);
   const before = compiler.diagnose();
   const dropped: { proposal: Proposal; because: string }[] = [];
-  let verdicts = 1;
+  let compilerPasses = 1;
   const evaluate = (set: readonly Proposal[]): { change: ErrorDiff; diagnosis: Diagnosis } => {
-    verdicts += 1;
+    compilerPasses += 1;
     compiler.override(path, withTypes(ts, path, original, set));
     const diagnosis = compiler.diagnose();
     return { change: diffErrors(before, diagnosis), diagnosis };
@@ -99,7 +99,7 @@ export function adoptProposals(
     }
     return found;
   };
-  const isOutOfTime = (): boolean => Date.now() > deadline || verdicts > PASSES_MAX;
+  const isOutOfTime = (): boolean => Date.now() > deadline || compilerPasses > PASSES_MAX;
 
   let kept = [...proposals];
   const collateral: Proposal[] = [];
@@ -131,7 +131,13 @@ export function adoptProposals(
   const { change } = evaluate(kept);
   const text = change.opened.length === 0 && change.closed.length > 0 ? compiler.text(path) : original;
   compiler.override(path, null);
-  return { text, kept: text === original ? [] : kept, closed: text === original ? [] : change.closed, dropped, verdicts };
+  return {
+    text,
+    kept: text === original ? [] : kept,
+    closed: text === original ? [] : change.closed,
+    dropped,
+    verdicts: compilerPasses,
+  };
 
   /**
    * Attributes each new error to the innermost newly annotated function around it. If no error lies in such a function, it blames
@@ -143,13 +149,13 @@ export function adoptProposals(
     if (source !== undefined) {
       const functions = listFunctions(ts, source);
       for (const item of opened.filter((one) => one.path === path)) {
-        const around = set
+        const enclosing = set
           .flatMap((proposal) => (proposal.kind === 'function' ? [{ proposal, node: functions[proposal.place]! }] : []))
           .filter(
             ({ node }) => codeOffset(ts, source, node.getStart(source)) <= item.at && item.at <= codeOffset(ts, source, node.end),
           )
           .toSorted((a, b) => b.node.pos - a.node.pos);
-        if (around[0] !== undefined) found.set(around[0].proposal, `opens ${item.key}: ${item.message}`);
+        if (enclosing[0] !== undefined) found.set(enclosing[0].proposal, `opens ${item.key}: ${item.message}`);
       }
     }
     if (found.size > 0) return found;

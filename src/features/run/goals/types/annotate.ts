@@ -81,11 +81,11 @@ function typeScriptEdits(ts: TypeScript, source: classic.SourceFile, node: Funct
   for (const { index, type, optional, rest } of types.parameters) {
     const parameter = parameters[index];
     if (parameter === undefined || parameter.type !== undefined) continue;
-    const bare = ts.isArrowFunction(node) && !source.text.slice(node.getStart(source), node.body.pos).includes('(');
+    const lacksParentheses = ts.isArrowFunction(node) && !source.text.slice(node.getStart(source), node.body.pos).includes('(');
     const mark = optional && parameter.initializer === undefined && parameter.questionToken === undefined && !rest ? '?' : '';
     const written = `${mark}: ${rest ? (type.includes(' ') ? `(${type})[]` : `${type}[]`) : type}`;
-    edits.push({ at: parameter.name.end, end: parameter.name.end, text: bare ? `${written})` : written });
-    if (bare) edits.push({ at: parameter.getStart(source), end: parameter.getStart(source), text: '(' });
+    edits.push({ at: parameter.name.end, end: parameter.name.end, text: lacksParentheses ? `${written})` : written });
+    if (lacksParentheses) edits.push({ at: parameter.getStart(source), end: parameter.getStart(source), text: '(' });
   }
   return edits;
 }
@@ -187,8 +187,8 @@ function newBlock(ts: TypeScript, source: classic.SourceFile, host: classic.Node
   }
   const indent = indentAt(text, at);
   const eol = lineEnd(text);
-  const short = lines.length === 1 && (indent !== '' || !text.slice(host.getStart(source), host.end).includes('\n'));
-  const block = short ? `/** ${lines[0]} */` : ['/**', ...lines.map((line) => ` * ${line}`), ' */'].join(`${eol}${indent}`);
+  const isOneLine = lines.length === 1 && (indent !== '' || !text.slice(host.getStart(source), host.end).includes('\n'));
+  const block = isOneLine ? `/** ${lines[0]} */` : ['/**', ...lines.map((line) => ` * ${line}`), ' */'].join(`${eol}${indent}`);
   return { at, end: at, text: `${block}${eol}${indent}` };
 }
 

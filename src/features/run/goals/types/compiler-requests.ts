@@ -140,20 +140,23 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
   const key = JSON.stringify([contentKey(compiler, scope), agent, file, recording]);
   const cached = annotations.get(key);
   if (cached !== undefined) return cached;
-  const seen = readRecording(recording)?.files[file] ?? null;
-  const current = seen !== null && seen.code === codeHash(compiler.ts, file, compiler.text(file)) ? seen : null;
-  if (agent === 'recorder' && current === null)
+  const recorded = readRecording(recording)?.files[file] ?? null;
+  const validRecording =
+    recorded !== null && recorded.code === codeHash(compiler.ts, file, compiler.text(file)) ? recorded : null;
+  if (agent === 'recorder' && validRecording === null)
     return { text: compiler.text(file), closed: [], kept: 0, dropped: [NOT_RECORDED] };
   const proposals =
-    agent === 'recorder' ? proposeFromRecording(compiler, file, current!, scope.package) : proposeFromUsage(compiler, file);
-  const adopted = adoptProposals(compiler, file, proposals, current, scope.package, deadline);
-  const mended =
+    agent === 'recorder'
+      ? proposeFromRecording(compiler, file, validRecording!, scope.package)
+      : proposeFromUsage(compiler, file);
+  const adopted = adoptProposals(compiler, file, proposals, validRecording, scope.package, deadline);
+  const withFixes =
     agent === 'infer' && scope.mode === 'own'
       ? applySafeFixes(compiler, file, adopted.text, deadline)
       : { text: adopted.text, closed: [] };
   const created: AnnotateAnswer = {
-    text: mended.text,
-    closed: [...adopted.closed, ...mended.closed],
+    text: withFixes.text,
+    closed: [...adopted.closed, ...withFixes.closed],
     kept: adopted.kept.length,
     dropped: adopted.dropped.map(({ because }) => because),
   };
@@ -178,14 +181,14 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
   const refused: { rule: string; detail: string }[] = opened
     .slice(0, OPENED_SHOWN)
     .map(({ path, line, code, message }) => ({ rule: 'noise', detail: `${path}:${line}: new error TS${code}: ${message}` }));
-  const seen = readRecording(recording);
+  const recorded = readRecording(recording);
   const closedAt = new Set(baseDiagnosis.items.filter(({ key }) => closed.includes(key)).map(({ path, at }) => `${path} ${at}`));
   for (const path of changed) {
     const { added, refused: violations } = validateNewTypes(
       compiler,
       path,
       texts.get(path)!,
-      seen?.files[path] ?? null,
+      recorded?.files[path] ?? null,
       scope.package,
     );
     refused.push(...violations.map(({ rule, detail }) => ({ rule, detail })));
@@ -238,33 +241,33 @@ function isNeedless(compiler: Compiler, path: string, type: TypeAnnotation, curr
 function findContradictions({ scope, recording }: Extract<CompilerRequest, { op: 'untrue' }>): UntrueAnswer {
   const compiler = openCompiler(scope);
   const { ts } = compiler;
-  const seen = readRecording(recording)!;
+  const recorded = readRecording(recording)!;
   const found: { path: string; line: number; says: string }[] = [];
-  const same = classMatcher(compiler);
+  const isSameClass = classMatcher(compiler);
   const { strict = false, strictNullChecks = strict } = compiler.program.getCompilerOptions();
   for (const path of scope.files) {
     const source = compiler.source(path);
-    const evidence = seen.files[path];
+    const evidence = recorded.files[path];
     if (source === undefined || evidence === undefined || evidence.code !== codeHash(ts, path, source.text)) continue;
     const checker = compiler.program.getTypeChecker();
     const functions = listFunctions(ts, source);
     for (const type of collectAnnotations(ts, source).declared) {
-      const slot = evidence.functions[type.place];
+      const recordedCalls = evidence.functions[type.place];
       // Skip types built from several JSDoc tags, and nullable ones. Authors may read them differently from the compiler.
       if (
         type.index < 0 ||
         ts.isJSDocTypeLiteral(type.node) ||
         ts.isJSDocNullableType(type.node) ||
-        slot === null ||
-        slot === undefined
+        recordedCalls === null ||
+        recordedCalls === undefined
       )
         continue;
       const node = functions[type.place]!;
       const parameter = valueParameters(ts, node)[type.index]!;
       const declared = checker.getTypeAtLocation(parameter);
-      const shape = primitivePart(parameterShape(ts, node, type.index, slot), strictNullChecks);
-      const { answer: holds, because } = accepts(ts, checker, declared, shape, same);
-      if (holds === 'no')
+      const shape = primitivePart(parameterShape(ts, node, type.index, recordedCalls), strictNullChecks);
+      const { answer: isAccepted, because } = accepts(ts, checker, declared, shape, isSameClass);
+      if (isAccepted === 'no')
         found.push({
           path,
           line: type.line,

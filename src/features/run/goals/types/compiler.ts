@@ -98,7 +98,7 @@ export class Compiler {
     this.#package = scope.package;
     this.#mode = scope.mode;
     this.open(scope);
-    this.#service = ts.createLanguageService(this.#host(), ts.createDocumentRegistry());
+    this.#service = ts.createLanguageService(this.#createServiceHost(), ts.createDocumentRegistry());
   }
 
   /** Switches to another checkout of the same package. Sources are read again, but unchanged ones are not recompiled. */
@@ -107,7 +107,7 @@ export class Compiler {
     this.#texts = new Map();
     this.#workspace = realpathSync(scope.workspace);
     this.#files = scope.files;
-    const parsed = this.#configuration();
+    const parsed = this.#resolveConfiguration();
     this.#options = parsed.options;
     this.#roots = parsed.roots;
   }
@@ -159,7 +159,7 @@ export class Compiler {
       const source = program.getSourceFile(this.virtualPath(path));
       if (source === undefined) continue;
       const found = [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)];
-      const counted = new Map<string, number>();
+      const occurrences = new Map<string, number>();
       found.sort((a, b) => (a.start ?? 0) - (b.start ?? 0) || a.code - b.code);
       for (const { start = 0, length = 0, code, messageText } of found) {
         const message = this.ts.flattenDiagnosticMessageText(messageText, '\n').split('\n')[0]!;
@@ -167,8 +167,8 @@ export class Compiler {
         const symbol = /^[\w$.#'"-]{1,60}$/.test(token) ? token : message.replace(/\s+/g, ' ').slice(0, 80);
         const owner = ownerName(this.ts, source, start);
         const stem = `${path} TS${code} ${symbol}${owner === '' ? '' : ` in ${owner}`}`;
-        const nth = (counted.get(stem) ?? 0) + 1;
-        counted.set(stem, nth);
+        const nth = (occurrences.get(stem) ?? 0) + 1;
+        occurrences.set(stem, nth);
         const { line, character } = source.getLineAndCharacterOfPosition(start);
         items.push({
           key: `${stem} #${nth}`,
@@ -206,9 +206,9 @@ export class Compiler {
   }
 
   /** Returns the compiler options and root files for the mode. */
-  #configuration(): { options: classic.CompilerOptions; roots: readonly string[] } {
+  #resolveConfiguration(): { options: classic.CompilerOptions; roots: readonly string[] } {
     const { ts } = this;
-    const counted = this.#files.map((path) => this.virtualPath(path));
+    const scopeFiles = this.#files.map((path) => this.virtualPath(path));
     const directory = posix.join(VIRTUAL_ROOT, this.#package);
     const config = ['tsconfig.json', 'jsconfig.json'].map((name) => `${directory}/${name}`).find((path) => this.#exists(path));
     const own =
@@ -247,7 +247,7 @@ export class Compiler {
       },
       // Include the package's published declaration files, so that the code can be compared with them. Their errors are not
       // counted.
-      roots: [...counted, ...this.#declarationFiles().filter((path) => !counted.includes(path))],
+      roots: [...scopeFiles, ...this.#declarationFiles().filter((path) => !scopeFiles.includes(path))],
     };
   }
 
@@ -257,21 +257,21 @@ export class Compiler {
     return entries.map(({ types }) => this.virtualPath(types));
   }
 
-  #real(path: string): string {
+  #realPath(path: string): string {
     return path === VIRTUAL_ROOT || path.startsWith(`${VIRTUAL_ROOT}/`)
       ? this.#workspace + path.slice(VIRTUAL_ROOT.length)
       : path;
   }
 
   #exists(path: string): boolean {
-    return this.#overlay.has(path) || statSync(this.#real(path), { throwIfNoEntry: false })?.isFile() === true;
+    return this.#overlay.has(path) || statSync(this.#realPath(path), { throwIfNoEntry: false })?.isFile() === true;
   }
 
   #read(path: string): VersionedText | undefined {
-    const tried = this.#overlay.get(path) ?? this.#texts.get(path);
-    if (tried !== undefined) return tried;
+    const cached = this.#overlay.get(path) ?? this.#texts.get(path);
+    if (cached !== undefined) return cached;
     try {
-      const text = readFileSync(this.#real(path), 'utf8');
+      const text = readFileSync(this.#realPath(path), 'utf8');
       const known = { version: hash(text), text };
       if (this.checkoutPath(path) !== null) this.#texts.set(path, known);
       return known;
@@ -287,12 +287,12 @@ export class Compiler {
     includes: readonly string[],
     depth?: number,
   ): string[] {
-    const real = this.#real(root);
+    const real = this.#realPath(root);
     const found = this.ts.sys.readDirectory(real, extensions, excludes, includes, depth);
     return found.map((path) => (path.startsWith(this.#workspace) ? VIRTUAL_ROOT + path.slice(this.#workspace.length) : path));
   }
 
-  #host(): classic.LanguageServiceHost {
+  #createServiceHost(): classic.LanguageServiceHost {
     const { ts } = this;
     return {
       getCompilationSettings: () => this.#options,
@@ -317,10 +317,10 @@ export class Compiler {
       getDefaultLibFileName: (options) => ts.getDefaultLibFilePath(options),
       fileExists: (path) => this.#exists(path),
       readFile: (path) => this.#read(path)?.text,
-      directoryExists: (path) => statSync(this.#real(path), { throwIfNoEntry: false })?.isDirectory() === true,
+      directoryExists: (path) => statSync(this.#realPath(path), { throwIfNoEntry: false })?.isDirectory() === true,
       getDirectories: (path) => {
         try {
-          return readdirSync(this.#real(path)).filter((name) => existsSync(join(this.#real(path), name)));
+          return readdirSync(this.#realPath(path)).filter((name) => existsSync(join(this.#realPath(path), name)));
         } catch {
           return [];
         }
@@ -329,7 +329,7 @@ export class Compiler {
         this.#readDirectory(path, extensions, excludes, includes ?? [], depth),
       realpath: (path) => {
         try {
-          const real = realpathSync(this.#real(path));
+          const real = realpathSync(this.#realPath(path));
           return real.startsWith(`${this.#workspace}/`) ? VIRTUAL_ROOT + real.slice(this.#workspace.length) : real;
         } catch {
           return path;

@@ -31,7 +31,7 @@ export interface DeclaredTypes {
 export function readDeclaredTypes(compiler: Compiler, directory: string): DeclaredTypes {
   const { ts, program } = compiler;
   const checker = program.getTypeChecker();
-  const bySymbol = new Map<classic.Node, readonly classic.Signature[]>();
+  const signaturesByNode = new Map<classic.Node, readonly classic.Signature[]>();
   let typesFile = '';
 
   // Follows aliases and assignments from a symbol to the function or class that implements it.
@@ -60,12 +60,12 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     return undefined;
   };
   // Records the declared signatures of an implementation, and then those of its methods.
-  const pair = (implementation: classic.Symbol | undefined, declared: classic.Type): void => {
+  const linkDeclaration = (implementation: classic.Symbol | undefined, declared: classic.Type): void => {
     const node = resolveFunction(implementation);
-    if (node === undefined || bySymbol.has(node)) return;
+    if (node === undefined || signaturesByNode.has(node)) return;
     const calls = [...declared.getCallSignatures(), ...declared.getConstructSignatures()];
     if (calls.length === 0) return;
-    bySymbol.set(node, calls);
+    signaturesByNode.set(node, calls);
     const target =
       implementation === undefined || (implementation.flags & ts.SymbolFlags.Alias) === 0
         ? implementation
@@ -76,14 +76,14 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       const instance = signature.getReturnType();
       for (const member of owner?.members?.values() ?? []) {
         const declaredSymbol = instance.getProperty(member.name);
-        if (declaredSymbol !== undefined) pair(member, checker.getTypeOfSymbol(declaredSymbol));
+        if (declaredSymbol !== undefined) linkDeclaration(member, checker.getTypeOfSymbol(declaredSymbol));
       }
     }
   };
 
   const manifest = parseManifest(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`));
   const byName = new Map<string, classic.SignatureDeclaration[]>();
-  const collect = (declaration: classic.SourceFile): void => {
+  const indexByName = (declaration: classic.SourceFile): void => {
     const visit = (node: classic.Node): void => {
       const named = ts.isMethodSignature(node) || ts.isMethodDeclaration(node) || ts.isFunctionDeclaration(node) ? node : null;
       const property =
@@ -104,22 +104,27 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
   for (const { code, types } of typedEntryPoints(manifest, directory, (path) => compiler.text(path) !== '')) {
     const implementation = program.getSourceFile(compiler.virtualPath(code));
     const declaration = program.getSourceFile(compiler.virtualPath(types));
-    const inner = implementation === undefined ? undefined : checker.getSymbolAtLocation(implementation);
-    const outer = declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
-    if (inner === undefined || outer === undefined) continue;
+    const implementationModule = implementation === undefined ? undefined : checker.getSymbolAtLocation(implementation);
+    const declarationModule = declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
+    if (implementationModule === undefined || declarationModule === undefined) continue;
     typesFile ||= types;
-    const whole = outer.exports?.get('export=' as classic.__String);
-    const value = inner.exports?.get('export=' as classic.__String);
-    if (whole !== undefined)
-      pair(value, checker.getTypeOfSymbol((whole.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(whole) : whole));
-    collect(declaration!);
-    const declaredExports = new Map(checker.getExportsOfModule(outer).map((symbol) => [symbol.name, symbol]));
-    for (const symbol of checker.getExportsOfModule(inner)) {
+    const declaredExport = declarationModule.exports?.get('export=' as classic.__String);
+    const value = implementationModule.exports?.get('export=' as classic.__String);
+    if (declaredExport !== undefined)
+      linkDeclaration(
+        value,
+        checker.getTypeOfSymbol(
+          (declaredExport.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredExport) : declaredExport,
+        ),
+      );
+    indexByName(declaration!);
+    const declaredExports = new Map(checker.getExportsOfModule(declarationModule).map((symbol) => [symbol.name, symbol]));
+    for (const symbol of checker.getExportsOfModule(implementationModule)) {
       const declaredSymbol = declaredExports.get(symbol.name);
       if (declaredSymbol === undefined) continue;
       const resolved =
         (declaredSymbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredSymbol) : declaredSymbol;
-      pair(symbol, checker.getTypeOfSymbol(resolved));
+      linkDeclaration(symbol, checker.getTypeOfSymbol(resolved));
     }
   }
 
@@ -137,9 +142,9 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     const symbol = type.aliasSymbol ?? type.symbol;
     if (symbol === undefined || (type.aliasTypeArguments ?? checker.getTypeArguments(type as classic.TypeReference)).length > 0)
       return null;
-    const home = symbol.declarations?.[0]?.getSourceFile().fileName;
-    if (home !== compiler.virtualPath(typesFile) || program.getSourceFile(home) === undefined) return null;
-    const module = checker.getSymbolAtLocation(program.getSourceFile(home)!);
+    const declaringFile = symbol.declarations?.[0]?.getSourceFile().fileName;
+    if (declaringFile !== compiler.virtualPath(typesFile) || program.getSourceFile(declaringFile) === undefined) return null;
+    const module = checker.getSymbolAtLocation(program.getSourceFile(declaringFile)!);
     if (module === undefined || !checker.getExportsOfModule(module).includes(symbol)) return null;
     return `import('${relativeImport(path, typesFile.replace(/\.d\.([cm]?)ts$/, '.$1js'))}').${symbol.name}`;
   };
@@ -155,15 +160,16 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
   // Whether `type` differs from the union of the declared `types`, ignoring null and undefined. A declared `any` or `unknown`
   // always differs.
   const differs = (types: readonly classic.Type[], type: classic.Type): boolean => {
-    const bare = (of: classic.Type): classic.Type => checker.getNonNullableType(of);
-    const vague = types.some((declared) => (declared.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0);
-    const inside = !vague && types.every((declared) => checker.isTypeAssignableTo(bare(declared), bare(type)));
+    const nonNullable = (of: classic.Type): classic.Type => checker.getNonNullableType(of);
+    const isAnyOrUnknown = types.some((declared) => (declared.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0);
+    const acceptsAllDeclared =
+      !isAnyOrUnknown && types.every((declared) => checker.isTypeAssignableTo(nonNullable(declared), nonNullable(type)));
     const parts = type.isUnion() ? type.types : [type];
     const nullish = ts.TypeFlags.Null | ts.TypeFlags.Undefined;
-    const covered = parts
+    const isWithinDeclared = parts
       .filter((part) => (part.flags & nullish) === 0)
       .every((part) => types.some((declared) => checker.isTypeAssignableTo(part, declared)));
-    return !inside || !covered;
+    return !acceptsAllDeclared || !isWithinDeclared;
   };
   const formatUnion = (types: readonly classic.Type[]): string =>
     [...new Set(types.map((type) => checker.typeToString(type)))].join(' | ');
@@ -175,11 +181,11 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         const parameter = parameters[index];
         return parameter === undefined ? [] : [checker.getTypeAtLocation(parameter)];
       });
-      const general = types.some((one) => (one.flags & ts.TypeFlags.TypeParameter) !== 0);
-      return types.length > 0 && !general && differs(types, type) ? formatUnion(types) : null;
+      const isGeneric = types.some((one) => (one.flags & ts.TypeFlags.TypeParameter) !== 0);
+      return types.length > 0 && !isGeneric && differs(types, type) ? formatUnion(types) : null;
     },
     parameter(node, index) {
-      const signatures = bySymbol.get(ts.isConstructorDeclaration(node) ? node.parent : node);
+      const signatures = signaturesByNode.get(ts.isConstructorDeclaration(node) ? node.parent : node);
       if (signatures === undefined) return null;
       const types = signatures.flatMap((signature) => {
         const symbol = signature.parameters[index];
@@ -190,15 +196,17 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       return {
         text,
         written(path) {
-          const words = new Set<string>();
+          const typeNames = new Set<string>();
           for (const type of types.flatMap((one) => (one.isUnion() && one.aliasSymbol === undefined ? one.types : [one]))) {
             if ((type.flags & ts.TypeFlags.Undefined) !== 0) continue;
-            const word = importableName(type, path);
-            if (word === null) return null;
-            words.add(word);
+            const typeName = importableName(type, path);
+            if (typeName === null) return null;
+            typeNames.add(typeName);
           }
-          const least = Math.min(...signatures.map((signature) => requiredParameterCount(signature)));
-          return words.size === 0 || words.size > 3 ? null : { type: [...words].join(' | '), optional: index >= least };
+          const minRequired = Math.min(...signatures.map((signature) => requiredParameterCount(signature)));
+          return typeNames.size === 0 || typeNames.size > 3
+            ? null
+            : { type: [...typeNames].join(' | '), optional: index >= minRequired };
         },
         unlike(type) {
           return differs(types, type) ? text : null;

@@ -42,12 +42,12 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
 
   const functions = listFunctions(ts, source);
   functions.forEach((node, index) => {
-    if (mentionsArgumentsBinding(ts, node)) return;
+    if (shadowsArguments(ts, node)) return;
     const number = options.firstFunction + index;
     const body = node.body!;
     const name = `__s${number}`;
-    const own = !ts.isArrowFunction(node);
-    const values = own
+    const hasOwnArguments = !ts.isArrowFunction(node);
+    const values = hasOwnArguments
       ? 'arguments'
       : `[${valueParameters(ts, node)
           .map(({ name: parameter, dotDotDotToken }) =>
@@ -57,7 +57,7 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
           )
           .join(',')}]`;
     // Do not report `this` in a constructor. It is unavailable before `super()`, and not needed anyway.
-    const self = own && !ts.isConstructorDeclaration(node) ? 'this' : 'undefined';
+    const self = hasOwnArguments && !ts.isConstructorDeclaration(node) ? 'this' : 'undefined';
     const target = ts.isFunctionDeclaration(node) || ts.isFunctionExpression(node) ? 'new.target' : 'undefined';
     const enter = `const ${name}=__skeinRecorder.enter(${number},${values},${self},${target});try{`;
     const leave = `}catch(__e){__skeinRecorder.threw(${name});throw __e}finally{__skeinRecorder.leave(${name})}`;
@@ -121,7 +121,7 @@ function returnStatements(ts: TypeScript, body: classic.Block): classic.ReturnSt
 }
 
 /** Whether a parameter or variable named `arguments` shadows the built-in one. */
-function mentionsArgumentsBinding(ts: TypeScript, node: FunctionNode): boolean {
+function shadowsArguments(ts: TypeScript, node: FunctionNode): boolean {
   let hidden = false;
   const visit = (inner: classic.Node): void => {
     if ((ts.isParameter(inner) || ts.isVariableDeclaration(inner)) && inner.name.getText() === 'arguments') hidden = true;

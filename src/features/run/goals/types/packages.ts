@@ -80,11 +80,11 @@ const EXPANSION_DEPTH = 4;
 /** Returns the shell commands that run only a package's unit tests. `checks` are the run's known checks, which are preferred. */
 export function unitTestLines(workspace: string, directory: string, checks: readonly CheckLine[]): string[] {
   const scripts = readManifest(workspace, directory).scripts ?? {};
-  const given = checks
+  const checkCommands = checks
     .filter((check) => check.kind.startsWith('test') && check.directory === directory)
     .map(({ command }) => command);
   const own = SCRIPTS.find((name) => scripts[name] !== undefined && !/no test specified/.test(scripts[name]));
-  const start = given.length > 0 ? given : own === undefined ? [] : [scripts[own]!];
+  const start = checkCommands.length > 0 ? checkCommands : own === undefined ? [] : [scripts[own]!];
   const lines = start.flatMap((line) => expandScripts(line, scripts, 0));
   return [...new Set(lines)];
 }
@@ -99,15 +99,15 @@ function expandScripts(line: string, scripts: Readonly<Record<string, string>>, 
     .map((part) => part.trim())
     .filter((part) => part !== '')
     .flatMap((part) => {
-      const called =
+      const scriptCall =
         /^(?:npm|pnpm|yarn|bun)\s+(?:run(?:-script)?\s+)?(?:-s\s+|--silent\s+)?([\w:.-]+)(?:\s+--)?(?:\s+(.*))?$/.exec(part);
-      const several = /^(?:run-s|run-p|npm-run-all)\s+(.*)$/.exec(part);
+      const multiScriptCall = /^(?:run-s|run-p|npm-run-all)\s+(.*)$/.exec(part);
       const names =
-        called === null
-          ? several === null
+        scriptCall === null
+          ? multiScriptCall === null
             ? []
-            : several[1]!.split(/\s+/).filter((name) => !name.startsWith('-'))
-          : [called[1] === 't' ? 'test' : called[1]!];
+            : multiScriptCall[1]!.split(/\s+/).filter((name) => !name.startsWith('-'))
+          : [scriptCall[1] === 't' ? 'test' : scriptCall[1]!];
       const known = names.flatMap((name) =>
         Object.keys(scripts).filter(
           (script) => script === name || (name.endsWith('*') && script.startsWith(name.replace(/\*+$/, ''))),

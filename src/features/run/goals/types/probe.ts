@@ -63,7 +63,7 @@ const rivals = flags.rivals ?? ['recorder', 'infer'];
 const question = JSON.parse(readFileSync(process.env['SKEIN_PROBE_FILE']!, 'utf8')) as ProbeQuestion;
 const extension = import.meta.url.slice(-3);
 const judge = [process.execPath, fileURLToPath(new URL(`./judge${extension}`, import.meta.url))];
-let tasks = 0;
+let taskCount = 0;
 const ids = new Set<string>();
 
 const emit = (line: ProbeLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
@@ -104,15 +104,15 @@ async function probePackage(pkg: Package): Promise<void> {
   const scope: PackageScope = { workspace: question.workspace, package: pkg.directory, mode, files };
   const began = Date.now();
   const diagnosis = await queryCompiler({ op: 'diagnose', scope, coverage: true });
-  report(pkg, files, diagnosis, Date.now() - began);
+  reportDiagnosis(pkg, files, diagnosis, Date.now() - began);
   if (diagnosis.items.length === 0) return;
 
   const stem = `types-${mode}-${createHash('sha256').update(pkg.directory).digest('hex').slice(0, 8)}`;
   writeFileSync(join(question.shared, `${stem}-sources.json`), JSON.stringify(files));
-  const seen = await recordTests(pkg, files, `${stem}-recording.json`);
-  const recording = seen === null ? null : seen.name;
-  if (seen !== null) {
-    const { found } = await queryCompiler({ op: 'untrue', scope, recording: join(question.shared, seen.name) });
+  const recorded = await recordTests(pkg, files, `${stem}-recording.json`);
+  const recording = recorded === null ? null : recorded.name;
+  if (recorded !== null) {
+    const { found } = await queryCompiler({ op: 'untrue', scope, recording: join(question.shared, recorded.name) });
     for (const { path, line, says } of found.slice(0, CONTRADICTIONS_MAX))
       emit({
         finding: {
@@ -121,7 +121,7 @@ async function probePackage(pkg: Package): Promise<void> {
           detail: 'observed in a call that did not throw',
           path,
           line,
-          show: testLine(seen.commands),
+          show: testLine(recorded.commands),
         },
       });
   }
@@ -144,7 +144,12 @@ function areDependenciesInstalled({ directory }: Package): boolean {
   );
 }
 
-function report(pkg: Package, files: readonly string[], { items, compiler, coverage }: DiagnoseAnswer, ms: number): void {
+function reportDiagnosis(
+  pkg: Package,
+  files: readonly string[],
+  { items, compiler, coverage }: DiagnoseAnswer,
+  ms: number,
+): void {
   const where = pkg.directory === '' ? '' : `${pkg.directory}: `;
   const what = mode === 'strict' ? 'errors under checkJs and strict' : "errors under the repository's own tsconfig.json";
   const errorsByFile = new Map<string, number>();
@@ -230,18 +235,18 @@ async function recordTests(
     if (direct !== null) recording = await run([direct], budgetMs - (Date.now() - began));
   }
   const functions = Object.values(recording.files).flatMap((file) => file.functions);
-  const seen = countRecordedFunctions(recording);
+  const recordedCount = countRecordedFunctions(recording);
   const ran = recording.commands.map((line) => (line.length > 100 ? `${line.slice(0, 100)}…` : line)).join(' && ');
   for (const note of recording.notes.slice(0, 5)) emit({ note: `${pkg.name}: ${note.slice(0, 300)}` });
   emit({
     measure: {
       name: 'functions-seen',
-      value: seen,
+      value: recordedCount,
       unit: 'functions',
-      text: `${seen} of ${functions.length} functions returned without throwing under ${ran}, in ${Date.now() - began} ms`,
+      text: `${recordedCount} of ${functions.length} functions returned without throwing under ${ran}, in ${Date.now() - began} ms`,
     },
   });
-  if (seen === 0) return null;
+  if (recordedCount === 0) return null;
   writeFileSync(join(question.shared, name), JSON.stringify(recording));
   return { name, commands: recording.commands };
 }
@@ -270,9 +275,9 @@ async function emitTask(
   recording: string | null,
 ): Promise<void> {
   const fileErrors = items.filter((item) => item.path === path);
-  if (fileErrors.length === 0 || tasks >= TASKS_MAX) return;
+  if (fileErrors.length === 0 || taskCount >= TASKS_MAX) return;
   if (!(await isFixable(path, scope, recording))) return;
-  tasks += 1;
+  taskCount += 1;
   const errors = fileErrors
     .slice(0, ERRORS_SHOWN)
     .map(({ line, column, code, message }) => `${path}:${line}:${column} TS${code} ${message}`.slice(0, ERROR_LENGTH));

@@ -64,7 +64,7 @@ export function proposeFromRecording(
   packageDirectory: string,
 ): Proposal[] {
   const { ts } = compiler;
-  const shipped = readDeclaredTypes(compiler, packageDirectory);
+  const declaredTypes = readDeclaredTypes(compiler, packageDirectory);
   const out: Proposal[] = [];
   for (const { node, place, untyped } of untypedFunctions(compiler, path)) {
     const slot = recording.functions[place];
@@ -74,7 +74,7 @@ export function proposeFromRecording(
     const parameters = valueParameters(ts, node);
     for (const index of untyped) {
       // Prefer the package's published declarations to whatever the tests happen to pass.
-      const declared = shipped.parameter(node, index)?.written(path) ?? null;
+      const declared = declaredTypes.parameter(node, index)?.written(path) ?? null;
       if (declared !== null) {
         types.push({ index, ...declared, rest: false });
         continue;
@@ -93,8 +93,8 @@ export function proposeFromRecording(
           parameters
             .slice(index + 1)
             .every((later, i) => later.initializer !== undefined || (parameterShape(ts, node, index + 1 + i, slot).u ?? 0) > 0));
-      const { u: _, ...without } = shape;
-      const type = shapeToType(optional || rest ? without : shape, resolveClassName);
+      const { u: _, ...shapeWithoutUndefined } = shape;
+      const type = shapeToType(optional || rest ? shapeWithoutUndefined : shape, resolveClassName);
       if (type === null) break;
       types.push({ index, type, optional, rest });
     }
@@ -206,11 +206,11 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
     const fixed = fixedText(compiler, path, token.getStart(source), token.end, code);
     if (fixed === null) continue;
     const after = ts.createSourceFile(path, fixed, ts.ScriptTarget.Latest, true);
-    const had = new Map<string, number>();
-    for (const { node, name } of collectAnnotations(ts, source).declared) had.set(`${name} ${node.getText(source)}`, 1);
+    const existing = new Map<string, number>();
+    for (const { node, name } of collectAnnotations(ts, source).declared) existing.set(`${name} ${node.getText(source)}`, 1);
     // The `index` -3 marks the annotation of a variable or member, as opposed to a parameter or return type.
     const added = collectAnnotations(ts, after).declared.find(
-      ({ index, name, node }) => index === -3 && !had.has(`${name} ${node.getText(after)}`),
+      ({ index, name, node }) => index === -3 && !existing.has(`${name} ${node.getText(after)}`),
     );
     const statement = statementAt(ts, source, token);
     const type = added?.node.getText(after).replace(/\s+/g, ' ');

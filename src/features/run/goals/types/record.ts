@@ -83,7 +83,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
   writeFileSync(runtime, `'use strict';(${recorderRuntime.toString()})(require, ${JSON.stringify(parts)});\n`);
 
   const notes: string[] = [];
-  const owners = new Map<string, string>();
+  const stableLabels = new Map<string, string>();
   const instrumentedFiles: { path: string; first: number; count: number; code: string }[] = [];
   let [firstFunction, firstClass] = [0, 0];
   for (const path of files) {
@@ -96,9 +96,9 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
     }
     writeFileSync(join(copy, path), done.text);
     const count = listFunctions(ts, source).length;
-    for (let i = 0; i < count; i++) owners.set(`own#f${firstFunction + i}`, `own:${path}#f${i}`);
+    for (let i = 0; i < count; i++) stableLabels.set(`own#f${firstFunction + i}`, `own:${path}#f${i}`);
     const classes = listClasses(ts, source).length;
-    for (let i = 0; i < classes; i++) owners.set(`own#c${firstClass + i}`, `own:${path}#c${i}`);
+    for (let i = 0; i < classes; i++) stableLabels.set(`own#c${firstClass + i}`, `own:${path}#c${i}`);
     instrumentedFiles.push({ path, first: firstFunction, count, code: codeHash(ts, path, text) });
     firstFunction += count;
     firstClass += classes;
@@ -111,27 +111,27 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
       exits.push(null);
       continue;
     }
-    exits.push(await run(line, join(copy, request.package), left));
+    exits.push(await runCommand(line, join(copy, request.package), left));
   }
   request.commands.forEach((line, i) => {
     if (exits[i] === null) notes.push(`${line}: stopped at the time limit; using the values recorded so far`);
     else if (exits[i] !== 0) notes.push(`${line}: exit ${exits[i]} in the instrumented copy; calls that threw are ignored`);
   });
 
-  const seen = new Map<number, Slot[]>();
+  const slotsById = new Map<number, Slot[]>();
   for (const name of readdirSync(parts)
     .filter((file) => file.endsWith('.json'))
     .slice(0, PARTS_MAX)) {
-    const slots = JSON.parse(stabilizeLabels(readFileSync(join(parts, name), 'utf8'), owners)) as Record<string, Slot>;
+    const slots = JSON.parse(stabilizeLabels(readFileSync(join(parts, name), 'utf8'), stableLabels)) as Record<string, Slot>;
     for (const [id, slot] of Object.entries(slots)) {
-      const list = seen.get(Number(id));
-      if (list === undefined) seen.set(Number(id), [slot]);
+      const list = slotsById.get(Number(id));
+      if (list === undefined) slotsById.set(Number(id), [slot]);
       else list.push(slot);
     }
   }
   const out: Record<string, FileRecording> = {};
   for (const { path, first, count, code } of instrumentedFiles) {
-    out[path] = { code, functions: Array.from({ length: count }, (_, i) => mergeSlots(seen.get(first + i) ?? [])) };
+    out[path] = { code, functions: Array.from({ length: count }, (_, i) => mergeSlots(slotsById.get(first + i) ?? [])) };
   }
   return { commands: request.commands, exits, durationMs: Date.now() - started, notes, files: out };
 }
@@ -140,21 +140,21 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
  * The recorder labels the package's classes (`own#c7`) and constructor functions (`own#f7`) with ids that count across all files.
  * This replaces them with labels that name the file and the index in it, such as `own:lib/a.js#c0`.
  */
-function stabilizeLabels(text: string, owners: ReadonlyMap<string, string>): string {
-  return text.replace(/own#[fc]\d+/g, (label) => owners.get(label) ?? label);
+function stabilizeLabels(text: string, stableLabels: ReadonlyMap<string, string>): string {
+  return text.replace(/own#[fc]\d+/g, (label) => stableLabels.get(label) ?? label);
 }
 
 function mergeSlots(slots: readonly Slot[]): Slot | null {
-  const good = slots.filter(({ calls }) => calls > 0);
-  if (good.length === 0) return null;
-  const most = Math.max(...good.map(({ given }) => given.length));
+  const completed = slots.filter(({ calls }) => calls > 0);
+  if (completed.length === 0) return null;
+  const maxArguments = Math.max(...completed.map(({ given }) => given.length));
   const none: Shape = { n: 0 };
   return {
-    calls: good.reduce((sum, { calls }) => sum + calls, 0),
+    calls: completed.reduce((sum, { calls }) => sum + calls, 0),
     threw: slots.reduce((sum, { threw }) => sum + threw, 0),
-    given: Array.from({ length: most }, (_, i) => mergeShapes(good.map(({ given }) => given[i] ?? none))),
-    self: mergeShapes(good.map(({ self }) => self)),
-    result: mergeShapes(good.map(({ result }) => result)),
+    given: Array.from({ length: maxArguments }, (_, i) => mergeShapes(completed.map(({ given }) => given[i] ?? none))),
+    self: mergeShapes(completed.map(({ self }) => self)),
+    result: mergeShapes(completed.map(({ result }) => result)),
   };
 }
 
@@ -186,7 +186,7 @@ function isModule(root: string, path: string, source: { readonly statements: rea
 }
 
 /** Runs a shell command and discards its output. Returns the exit code, or null if the deadline stopped it. */
-function run(line: string, cwd: string, deadlineMs: number): Promise<number | null> {
+function runCommand(line: string, cwd: string, deadlineMs: number): Promise<number | null> {
   return new Promise((resolve) => {
     const bins: string[] = [];
     for (let at = cwd; at !== dirname(at); at = dirname(at)) bins.push(join(at, 'node_modules', '.bin'));
@@ -203,10 +203,10 @@ function run(line: string, cwd: string, deadlineMs: number): Promise<number | nu
         // The group has already exited.
       }
     };
-    let late = false;
+    let timedOut = false;
     const timers = [
       setTimeout(() => {
-        late = true;
+        timedOut = true;
         end('SIGTERM');
       }, deadlineMs),
       setTimeout(() => end('SIGKILL'), deadlineMs + KILL_GRACE_MS),
@@ -214,7 +214,7 @@ function run(line: string, cwd: string, deadlineMs: number): Promise<number | nu
     const done = (code: number | null): void => {
       timers.forEach(clearTimeout);
       end('SIGKILL');
-      resolve(late ? null : (code ?? 1));
+      resolve(timedOut ? null : (code ?? 1));
     };
     child.on('error', () => done(127));
     child.on('exit', done);

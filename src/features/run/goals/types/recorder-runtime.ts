@@ -86,12 +86,12 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!.value as Constructor;
 
   const DEPTH = 3; // deeper types are not written by hand
-  const PROPERTIES = 24;
-  const ELEMENTS = 64;
+  const PROPERTIES_MAX = 24;
+  const ELEMENTS_MAX = 64;
   const LITERALS = 8; // more distinct values are not treated as a union of literals
   const LITERAL_LENGTH = 40;
-  const ARGUMENTS = 16;
-  const CHAIN = 12;
+  const ARGUMENTS_MAX = 16;
+  const PROTOTYPE_DEPTH_MAX = 12;
   const CALLS_IN_FULL = 500; // after this many, only every 32nd call is described in depth and the others shallowly
   const PENDING = 128; // the most unsettled promises that are tracked
   const FLUSH_DELAY_MS = 10; // flush this soon after a call, since a runner may kill its worker right after the last test
@@ -154,7 +154,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   function classChain(value: object): string[] | null {
     const labels: string[] = [];
     let proto = getPrototypeOf(value) as object | null;
-    for (let depth = 0; proto !== null && depth < CHAIN; depth++) {
+    for (let depth = 0; proto !== null && depth < PROTOTYPE_DEPTH_MAX; depth++) {
       if (isProxy(proto)) return null;
       const written: unknown = getOwnPropertyDescriptor(proto, 'constructor')?.value;
       const name = typeof written === 'function' && !isProxy(written) ? label(written) : 'other#';
@@ -190,44 +190,44 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   function describeObject(value: object, depth: number): MutableShape {
     if (isArray(value)) {
       const elements: MutableShape = { n: 0 };
-      const length = value.length < ELEMENTS ? value.length : ELEMENTS;
-      if (depth < DEPTH) for (let i = 0; i < length; i++) merge(elements, property(value, i, depth + 1));
+      const length = value.length < ELEMENTS_MAX ? value.length : ELEMENTS_MAX;
+      if (depth < DEPTH) for (let i = 0; i < length; i++) merge(elements, describeProperty(value, i, depth + 1));
       else if (length > 0) merge(elements, { n: 1, x: 1 });
-      return { n: 1, a: { n: 1, e: elements, m: value.length > ELEMENTS ? 1 : 0 } };
+      return { n: 1, a: { n: 1, e: elements, m: value.length > ELEMENTS_MAX ? 1 : 0 } };
     }
     const chain = classChain(value);
     if (chain === null) return { n: 1, x: 1 };
     const members: MutableMembers = { n: 1, p: {}, m: 0 };
     if (chain.length > 0) {
       if (depth < DEPTH && (chain[0] === 'global#Map' || chain[0] === 'global#Set'))
-        contents(value, chain[0] === 'global#Map', members, depth);
+        describeEntries(value, chain[0] === 'global#Map', members, depth);
       return { n: 1, c: { [chain.join(' < ')]: members } };
     }
     const names = keys(value);
-    if (depth >= DEPTH || names.length > PROPERTIES || hasOwn(value, '__proto__')) members.m = 1;
-    else for (const name of names) members.p[name] = property(value, name, depth + 1);
+    if (depth >= DEPTH || names.length > PROPERTIES_MAX || hasOwn(value, '__proto__')) members.m = 1;
+    else for (const name of names) members.p[name] = describeProperty(value, name, depth + 1);
     return { n: 1, o: members };
   }
 
   // Records the entries of a Map or Set as the pseudo-properties `key` and `value`.
-  function contents(value: object, map: boolean, members: MutableMembers, depth: number): void {
+  function describeEntries(value: object, map: boolean, members: MutableMembers, depth: number): void {
     const iterator: unknown = apply(map ? mapEntries : setValues, value, []);
     const key: MutableShape = { n: 0 };
-    const held: MutableShape = { n: 0 };
-    for (let count = 0; count < ELEMENTS; count++) {
+    const entryValues: MutableShape = { n: 0 };
+    for (let count = 0; count < ELEMENTS_MAX; count++) {
       const item = apply(map ? nextEntry : nextValue, iterator, []) as { done: boolean; value: unknown };
       if (item.done) break;
       if (map) {
         const entry = item.value as [unknown, unknown];
         merge(key, describe(entry[0], depth + 1));
-        merge(held, describe(entry[1], depth + 1));
-      } else merge(held, describe(item.value, depth + 1));
+        merge(entryValues, describe(entry[1], depth + 1));
+      } else merge(entryValues, describe(item.value, depth + 1));
     }
     members.p['key'] = key;
-    members.p['value'] = held;
+    members.p['value'] = entryValues;
   }
 
-  function property(value: object, key: PropertyKey, depth: number): MutableShape {
+  function describeProperty(value: object, key: PropertyKey, depth: number): MutableShape {
     const descriptor = getOwnPropertyDescriptor(value, key);
     if (descriptor === undefined) return { n: 1, u: 1 };
     return hasOwn(descriptor, 'value') ? describe(descriptor.value, depth) : { n: 1, x: 1 };
@@ -245,8 +245,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (from.y !== undefined) into.y = (into.y ?? 0) + from.y;
     if (from.x !== undefined) into.x = (into.x ?? 0) + from.x;
     if (from.b !== undefined) into.b = [(into.b?.[0] ?? 0) + from.b[0], (into.b?.[1] ?? 0) + from.b[1]];
-    if (from.s !== undefined) into.s = literals(into.s, from.s);
-    if (from.d !== undefined) into.d = literals(into.d, from.d);
+    if (from.s !== undefined) into.s = mergeLiterals(into.s, from.s);
+    if (from.d !== undefined) into.d = mergeLiterals(into.d, from.d);
     if (from.f !== undefined) into.f = { n: (into.f?.n ?? 0) + from.f.n, k: (into.f?.k ?? 0) + from.f.k };
     if (from.a !== undefined) {
       into.a ??= { n: 0, e: { n: 0 }, m: 0 };
@@ -262,7 +262,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       }
   }
 
-  function literals(
+  function mergeLiterals(
     into: { n: number; v: unknown[] | null } | undefined,
     from: { n: number; v: unknown[] | null },
   ): { n: number; v: unknown[] | null } {
@@ -283,7 +283,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     for (const key of keys(from.p)) {
       const had = all.p[key];
       if (had !== undefined) merge(had, from.p[key]!);
-      else if (keys(all.p).length < PROPERTIES) merge((all.p[key] = { n: 0 }), from.p[key]!);
+      else if (keys(all.p).length < PROPERTIES_MAX) merge((all.p[key] = { n: 0 }), from.p[key]!);
       else all.m += 1;
     }
     return all;
@@ -293,10 +293,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const slots = new NativeMap<number, MutableSlot>();
   const pending: { call: Call; promise: object }[] = [];
   const nativeSetTimeout = setTimeout;
-  let waiting = false;
-  let busy = false;
-  let flushed = 0n;
-  let pause = FLUSH_NS_MIN;
+  let isFlushScheduled = false;
+  let isRecording = false;
+  let lastFlushNs = 0n;
+  let flushIntervalNs = FLUSH_NS_MIN;
   let entered = 0;
 
   function ensureSlot(id: number): MutableSlot {
@@ -349,7 +349,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
    * Completes the calls whose promise has settled. It uses `inspect`, because attaching a handler would hide an unhandled
    * rejection.
    */
-  function checkPending(last: boolean): void {
+  function checkPending(isExiting: boolean): void {
     for (let i = pending.length - 1; i >= 0; i--) {
       const { call, promise } = pending[i]!;
       const text = inspect(promise, {
@@ -362,7 +362,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
         breakLength: Infinity,
       });
       if (text.includes('<pending>')) {
-        if (!last && pending.length < PENDING) continue;
+        if (!isExiting && pending.length < PENDING) continue;
         call.failed = true; // the outcome is unknown, so do not count the call
       } else if (text.includes('<rejected>')) call.failed = true;
       pending.splice(i, 1);
@@ -372,10 +372,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
 
   /** Schedules a flush shortly after the current calls. */
   function scheduleFlush(): void {
-    if (waiting) return;
-    waiting = true;
+    if (isFlushScheduled) return;
+    isFlushScheduled = true;
     const onTimer = (): void => {
-      waiting = false;
+      isFlushScheduled = false;
       guarded(() => {
         if (pending.length > 0) checkPending(false);
         flush();
@@ -388,14 +388,14 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
 
   /** Runs recorder code without re-entrancy, and swallows its errors so that they cannot affect the tests. */
   function guarded<T>(work: () => T, otherwise: T): T {
-    if (busy) return otherwise;
-    busy = true;
+    if (isRecording) return otherwise;
+    isRecording = true;
     try {
       return work();
     } catch {
       return otherwise;
     } finally {
-      busy = false;
+      isRecording = false;
     }
   }
 
@@ -414,7 +414,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
         const slot = ensureSlot(id);
         const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;
         const given: (MutableShape | string)[] = [];
-        for (let i = 0; i < values.length && i < ARGUMENTS; i++)
+        for (let i = 0; i < values.length && i < ARGUMENTS_MAX; i++)
           given.push((full ? null : repeatedKind(values[i], slot.given[i])) ?? describe(values[i], full ? 0 : DEPTH));
         if ((++entered & 255) === 0 && pending.length > 0) checkPending(false);
         return {
@@ -448,7 +448,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
           pending.push({ call, promise });
           if (pending.length >= PENDING) checkPending(false);
         }
-        if (now() - flushed > pause) flush();
+        if (now() - lastFlushNs > flushIntervalNs) flush();
         else scheduleFlush();
       }, undefined);
     },
@@ -461,9 +461,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     for (const [id, slot] of slots) out[id] = slot;
     writeFileSync(`${file}.part`, stringify(out));
     renameSync(`${file}.part`, file);
-    flushed = now();
-    const due = (flushed - start) * FLUSH_COST;
-    pause = due > FLUSH_NS_MIN ? due : FLUSH_NS_MIN;
+    lastFlushNs = now();
+    const due = (lastFlushNs - start) * FLUSH_COST;
+    flushIntervalNs = due > FLUSH_NS_MIN ? due : FLUSH_NS_MIN;
   }
   process.on('exit', () => {
     guarded(() => {

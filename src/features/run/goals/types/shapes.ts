@@ -94,7 +94,7 @@ export function accepts(
   checker: classic.TypeChecker,
   type: classic.Type,
   shape: Shape,
-  same: SameClass,
+  isSameClass: SameClass,
   depth = 0,
 ): Judgement {
   const { TypeFlags } = ts;
@@ -106,22 +106,22 @@ export function accepts(
   const unknown = (because: string): Judgement => ({ answer: 'unknown', because });
   const constraint = members.find((member) => (member.flags & (TypeFlags.TypeParameter | TypeFlags.Conditional)) !== 0);
   if (constraint !== undefined) return unknown('a type parameter');
-  const anyObject = (member: classic.Type): boolean =>
+  const acceptsAnyObject = (member: classic.Type): boolean =>
     (member.flags & TypeFlags.NonPrimitive) !== 0 || member.symbol?.name === 'Object' || checker.typeToString(member) === '{}';
-  let all = YES;
-  const combine = (judgement: Judgement): void => void (all = worse(judgement, all));
-  const bestOfMembers = (ask: (member: classic.Type) => Judgement, otherwise: string): Judgement => {
+  let overall = YES;
+  const combine = (judgement: Judgement): void => void (overall = worse(judgement, overall));
+  const bestOfMembers = (judgeMember: (member: classic.Type) => Judgement, otherwise: string): Judgement => {
     let best: Judgement | null = null;
     for (const member of members) {
-      const judgement = ask(member);
+      const judgement = judgeMember(member);
       // Among equal verdicts, prefer a specific reason to the generic one.
       if (best === null || (best.answer === judgement.answer && best.because === otherwise)) best = judgement;
       else best = better(judgement, best);
     }
     return best ?? no(otherwise);
   };
-  const inner = (of: classic.Type, seen: Shape, name: string): Judgement => {
-    const judgement = accepts(ts, checker, of, seen, same, depth + 1);
+  const acceptsNested = (of: classic.Type, seen: Shape, name: string): Judgement => {
+    const judgement = accepts(ts, checker, of, seen, isSameClass, depth + 1);
     return judgement.answer === 'yes' ? YES : { ...judgement, because: `${name} ${judgement.because}` };
   };
 
@@ -148,7 +148,7 @@ export function accepts(
   if (shape.f !== undefined) {
     combine(
       bestOfMembers((member) => {
-        if (member.symbol?.name === 'Function' || anyObject(member)) return YES;
+        if (member.symbol?.name === 'Function' || acceptsAnyObject(member)) return YES;
         return member.getCallSignatures().length + member.getConstructSignatures().length > 0
           ? unknown('a function, whose signature was not seen')
           : no('a function');
@@ -159,13 +159,13 @@ export function accepts(
     const { e: elements, m: more } = shape.a;
     combine(
       bestOfMembers((member) => {
-        if (anyObject(member)) return YES;
+        if (acceptsAnyObject(member)) return YES;
         if (!checker.isArrayLikeType(member)) return isStructural(ts, member) ? unknown('an array') : no('an array');
         if (elements.n === 0) return YES;
         if (checker.isTupleType(member)) return unknown('an array for a tuple');
         const of = member.getNumberIndexType();
         if (of === undefined) return unknown('an array');
-        const judgement = inner(of, elements, '[]');
+        const judgement = acceptsNested(of, elements, '[]');
         return judgement.answer === 'yes' && more > 0 ? YES : judgement;
       }, 'an array'),
     );
@@ -174,7 +174,7 @@ export function accepts(
     const seen = shape.o;
     combine(
       bestOfMembers((member) => {
-        if (anyObject(member)) return YES;
+        if (acceptsAnyObject(member)) return YES;
         if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) return no('an object');
         if (checker.isArrayLikeType(member) || member.getCallSignatures().length > 0) return no('an object');
         let judgement = YES;
@@ -186,12 +186,12 @@ export function accepts(
             if (!optional)
               judgement = worse((seen.m ?? 0) > 0 ? unknown(`an object`) : no(`.${property.name} missing`), judgement);
           }
-          if (values !== undefined) judgement = worse(inner(declared, values, `.${property.name}`), judgement);
+          if (values !== undefined) judgement = worse(acceptsNested(declared, values, `.${property.name}`), judgement);
         }
         const index = member.getStringIndexType();
         if (index !== undefined)
           for (const [name, values] of Object.entries(seen.p))
-            if (member.getProperty(name) === undefined) judgement = worse(inner(index, values, `.${name}`), judgement);
+            if (member.getProperty(name) === undefined) judgement = worse(acceptsNested(index, values, `.${name}`), judgement);
         return judgement;
       }, 'an object'),
     );
@@ -201,20 +201,23 @@ export function accepts(
     const name = `an instance of ${labels[0]!.replace(/^.*#/, '') || 'a class without a name'}`;
     combine(
       bestOfMembers((member) => {
-        if (anyObject(member)) return YES;
+        if (acceptsAnyObject(member)) return YES;
         if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) return no(name);
-        const at = labels.findIndex((label) => same(label, member));
+        const at = labels.findIndex((label) => isSameClass(label, member));
         if (at < 0) return isStructural(ts, member) ? unknown(name) : no(name);
         const args = checker.getTypeArguments(member as classic.TypeReference);
         if (labels[at] === 'global#Map' && args.length >= 2)
-          return worse(inner(args[0]!, seen.p['key'] ?? { n: 0 }, 'key'), inner(args[1]!, seen.p['value'] ?? { n: 0 }, 'value'));
-        if (labels[at] === 'global#Set' && args.length >= 1) return inner(args[0]!, seen.p['value'] ?? { n: 0 }, 'value');
+          return worse(
+            acceptsNested(args[0]!, seen.p['key'] ?? { n: 0 }, 'key'),
+            acceptsNested(args[1]!, seen.p['value'] ?? { n: 0 }, 'value'),
+          );
+        if (labels[at] === 'global#Set' && args.length >= 1) return acceptsNested(args[0]!, seen.p['value'] ?? { n: 0 }, 'value');
         return labels[at] === 'global#Promise' ? unknown('a promise, whose value was not seen') : YES;
       }, name),
     );
   }
   if (shape.x !== undefined) combine(unknown('a value that could not be inspected'));
-  return all;
+  return overall;
 }
 
 /** Whether a type is an interface or anonymous, so that a class may satisfy it structurally. */
@@ -308,16 +311,16 @@ export function mergeShapes(shapes: readonly Shape[]): Shape {
         m: sum(into?.m, shape.a.m),
       };
     }
-    if (shape.o !== undefined) out['o'] = joinedMembers(out['o'] as NonNullable<Shape['o']> | undefined, shape.o);
+    if (shape.o !== undefined) out['o'] = mergeMembers(out['o'] as NonNullable<Shape['o']> | undefined, shape.o);
     for (const [chain, from] of Object.entries(shape.c ?? {})) {
       const into = (out['c'] as Record<string, NonNullable<Shape['o']>> | undefined) ?? {};
-      out['c'] = { ...into, [chain]: joinedMembers(into[chain], from) };
+      out['c'] = { ...into, [chain]: mergeMembers(into[chain], from) };
     }
   }
   return out;
 }
 
-function joinedMembers(a: (Members & { n: number }) | undefined, b: Members & { n: number }): Members & { n: number } {
+function mergeMembers(a: (Members & { n: number }) | undefined, b: Members & { n: number }): Members & { n: number } {
   if (a === undefined) return b;
   const p: Record<string, Shape> = { ...a.p };
   for (const [name, shape] of Object.entries(b.p)) p[name] = p[name] === undefined ? shape : mergeShapes([p[name], shape]);

@@ -77,16 +77,16 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
     if (self !== undefined)
       declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
   });
-  let inside = -1;
+  let enclosingPlace = -1;
   const visit = (node: classic.Node): void => {
     const place = functions.indexOf(node as FunctionNode);
-    const outer = inside;
-    if (place >= 0) inside = place;
+    const outer = enclosingPlace;
+    if (place >= 0) enclosingPlace = place;
     if (ts.isVariableDeclaration(node) || ts.isPropertyDeclaration(node)) {
       const type = node.type ?? ts.getJSDocType(node);
       if (type !== undefined && !(node.initializer !== undefined && functions.includes(node.initializer as FunctionNode)))
         declared.push({
-          place: inside,
+          place: enclosingPlace,
           index: -3,
           name: node.name.getText(source),
           node: type,
@@ -97,7 +97,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
       const type = ts.getJSDocTypeTag(node)?.typeExpression.type ?? ts.getJSDocTypeTag(node.parent)?.typeExpression.type;
       if (type !== undefined)
         declared.push({
-          place: inside,
+          place: enclosingPlace,
           index: -3,
           name: node.left.getText(source),
           node: type,
@@ -111,7 +111,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
       loose.push({ text: node.getText(source), line: lineNumber(node) });
     }
     ts.forEachChild(node, visit);
-    inside = outer;
+    enclosingPlace = outer;
   };
   visit(source);
   return { source, functions, declared, loose };
@@ -135,19 +135,20 @@ export function validateNewTypes(
   const source = compiler.source(path);
   if (source === undefined) return { added: [], refused: [] };
   const old = collectAnnotations(ts, ts.createSourceFile(path, before, ts.ScriptTarget.Latest, true));
-  const now = collectAnnotations(ts, source);
-  const had = new Map<string, number>();
+  const current = collectAnnotations(ts, source);
+  const remainingOld = new Map<string, number>();
   const sameCode = codeHash(ts, path, before) === codeHash(ts, path, source.text);
-  for (const type of old.declared) had.set(annotationKey(type, old.source), (had.get(annotationKey(type, old.source)) ?? 0) + 1);
-  const added = now.declared.filter((type) => {
+  for (const type of old.declared)
+    remainingOld.set(annotationKey(type, old.source), (remainingOld.get(annotationKey(type, old.source)) ?? 0) + 1);
+  const added = current.declared.filter((type) => {
     const key = annotationKey(type, source);
-    const left = had.get(key) ?? 0;
-    had.set(key, left - 1);
+    const left = remainingOld.get(key) ?? 0;
+    remainingOld.set(key, left - 1);
     return left <= 0;
   });
   const refused: TypeViolation[] = [];
   const knownLoose = new Set(old.loose.map(({ text }) => text));
-  for (const { text, line } of now.loose)
+  for (const { text, line } of current.loose)
     if (!knownLoose.has(text))
       refused.push({ rule: 'untrue', detail: `${path}:${line}: ${text} is a cast, which cannot be verified`, place: -1 });
   const suppressed = /@ts-(?:ignore|expect-error|nocheck)|eslint-disable|oxlint-disable|biome-ignore/g;
@@ -156,11 +157,11 @@ export function validateNewTypes(
   if (added.length === 0) return { added, refused };
 
   const evidence = recording !== null && recording.code === codeHash(ts, path, source.text) ? recording : null;
-  const same = classMatcher(compiler);
-  const shipped = readDeclaredTypes(compiler, packageDirectory);
+  const isSameClass = classMatcher(compiler);
+  const publishedTypes = readDeclaredTypes(compiler, packageDirectory);
   for (const type of added) {
     const at = `${path}:${type.line}:`;
-    const reason = validateAnnotation(compiler, type, now, evidence, same, shipped, sameCode);
+    const reason = validateAnnotation(compiler, type, current, evidence, isSameClass, publishedTypes, sameCode);
     if (reason !== null) refused.push({ rule: reason.rule, detail: `${at} ${reason.detail}`, place: type.place });
   }
   return { added, refused };
@@ -175,20 +176,20 @@ export function validateNewTypes(
 function validateAnnotation(
   compiler: Compiler,
   type: TypeAnnotation,
-  now: FileAnnotations,
+  current: FileAnnotations,
   evidence: FileRecording | null,
-  same: SameClass,
-  shipped: DeclaredTypes,
+  isSameClass: SameClass,
+  publishedTypes: DeclaredTypes,
   sameCode: boolean,
 ): { rule: Rule; detail: string } | null {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
   const { name } = type;
-  const text = type.node.getText(now.source);
-  const empty = findVagueType(ts, type.node);
-  if (empty !== null) return { rule: 'any', detail: `${name} is ${text}: ${empty} is too general` };
-  const noisy = findReadabilityProblem(ts, type.node);
-  if (noisy !== null) return { rule: 'noise', detail: `${name}: ${noisy}` };
+  const text = type.node.getText(current.source);
+  const vaguePart = findVagueType(ts, type.node);
+  if (vaguePart !== null) return { rule: 'any', detail: `${name} is ${text}: ${vaguePart} is too general` };
+  const readabilityProblem = findReadabilityProblem(ts, type.node);
+  if (readabilityProblem !== null) return { rule: 'noise', detail: `${name}: ${readabilityProblem}` };
   const written = checker.getTypeFromTypeNode(type.node);
   if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0)
     return { rule: 'any', detail: `${name} is ${text}, which resolves to ${checker.typeToString(written)}` };
@@ -197,18 +198,18 @@ function validateAnnotation(
     return { rule: 'only-nullish', detail: `${name} is only ${text}` };
 
   if (type.index === -3) return validateVariable(compiler, type, written);
-  const node = now.functions[type.place]!;
+  const node = current.functions[type.place]!;
   const parameter = type.index >= 0 ? valueParameters(ts, node)[type.index]! : null;
   const declared = parameter === null ? written : checker.getTypeAtLocation(parameter);
 
   if (parameter !== null) {
-    const published = shipped.parameter(node, type.index);
+    const published = publishedTypes.parameter(node, type.index);
     if (published !== null) {
       const unlike = published.unlike(declared);
       if (unlike !== null)
         return { rule: 'unlike-dts', detail: `${name} is ${checker.typeToString(declared)}, the package declares ${unlike}` };
     }
-    const namesake = published === null ? shipped.namesake(node, type.index, declared) : null;
+    const namesake = published === null ? publishedTypes.namesake(node, type.index, declared) : null;
     if (namesake !== null)
       return {
         rule: 'unlike-dts',
@@ -228,7 +229,7 @@ function validateAnnotation(
     const seen = parameterShape(ts, node, type.index, slot);
     if (seen.n === (seen.u ?? 0) && published === null)
       return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never pass it` };
-    const acceptance = accepts(ts, checker, declared, seen, same);
+    const acceptance = accepts(ts, checker, declared, seen, isSameClass);
     if (acceptance.answer === 'no')
       return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${acceptance.because}` };
     if (acceptance.answer === 'unknown' && published === null)
@@ -236,12 +237,18 @@ function validateAnnotation(
         rule: 'untrue',
         detail: `${name} is ${checker.typeToString(declared)}: cannot be verified, the tests pass ${acceptance.because}`,
       };
-    const wide = published === null ? findUntestedKind(ts, declared, seen) : null;
-    if (wide !== null)
-      return { rule: 'no-evidence', detail: `${name} is ${checker.typeToString(declared)}, the tests never pass ${wide}` };
-    const narrow = published === null ? findContradictingCheck(compiler, node, parameter, declared, seen) : null;
-    if (narrow !== null)
-      return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, but the code checks ${narrow}` };
+    const untestedKind = published === null ? findUntestedKind(ts, declared, seen) : null;
+    if (untestedKind !== null)
+      return {
+        rule: 'no-evidence',
+        detail: `${name} is ${checker.typeToString(declared)}, the tests never pass ${untestedKind}`,
+      };
+    const contradictingCheck = published === null ? findContradictingCheck(compiler, node, parameter, declared, seen) : null;
+    if (contradictingCheck !== null)
+      return {
+        rule: 'untrue',
+        detail: `${name} is ${checker.typeToString(declared)}, but the code checks ${contradictingCheck}`,
+      };
     return null;
   }
   const slot = evidence?.functions[type.place] ?? null;
@@ -249,7 +256,7 @@ function validateAnnotation(
   const seen = type.index === -1 ? slot.result : slot.self;
   const asynchronous = (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Async) !== 0 || node.asteriskToken !== undefined;
   if (type.index === -1 && asynchronous) return null; // the compiler checks the returned values against it
-  const holds = accepts(ts, checker, declared, seen, same);
+  const holds = accepts(ts, checker, declared, seen, isSameClass);
   if (holds.answer === 'yes') return null;
   return {
     rule: 'untrue',
@@ -284,7 +291,7 @@ function validateVariable(
     )
       return { rule: 'untrue', detail: `${type.name} is ${type.node.getText()}, but undefined until it is first set` };
   }
-  const unknown = unknownWrite(ts, checker, compiler, symbol, written);
+  const unknown = findUntypedWrite(ts, checker, compiler, symbol, written);
   return unknown === null ? null : { rule: 'no-evidence', detail: `${type.name} is ${type.node.getText()}: ${unknown}` };
 }
 
@@ -317,21 +324,21 @@ const INSERTING_METHODS = new Set(['push', 'unshift', 'splice', 'fill', 'add', '
  * Looks for a write to the variable `symbol` that could break its annotation: assigning or inserting a value of unknown type, or
  * passing the variable, if it is an array, Map or Set, to an untyped parameter. Describes the first such write, or returns null.
  */
-function unknownWrite(
+function findUntypedWrite(
   ts: TypeScript,
   checker: classic.TypeChecker,
   compiler: Compiler,
   symbol: classic.Symbol,
   written: classic.Type,
 ): string | null {
-  const anyWithin = (type: classic.Type, depth = 0): boolean => {
+  const containsAny = (type: classic.Type, depth = 0): boolean => {
     // The compiler infers `never` for the elements of an empty array, which is as uninformative as `any`.
     if ((type.flags & (ts.TypeFlags.Any | ts.TypeFlags.Never)) !== 0) return true;
     if (depth > 2) return false;
-    if (type.isUnion()) return type.types.some((member) => anyWithin(member, depth + 1));
+    if (type.isUnion()) return type.types.some((member) => containsAny(member, depth + 1));
     return (
       checker.isArrayLikeType(type) &&
-      checker.getTypeArguments(type as classic.TypeReference).some((arg) => anyWithin(arg, depth + 1))
+      checker.getTypeArguments(type as classic.TypeReference).some((arg) => containsAny(arg, depth + 1))
     );
   };
   const container = checker.isArrayLikeType(written) || ['Map', 'Set', 'WeakMap', 'WeakSet'].includes(written.symbol?.name ?? '');
@@ -350,41 +357,46 @@ function unknownWrite(
         node.text === symbol.name &&
         checker.getSymbolAtLocation(node) === symbol
       ) {
-        const whole = ts.isPropertyAccessExpression(node.parent) && node.parent.name === node ? node.parent : node;
-        const up = whole.parent;
+        const reference = ts.isPropertyAccessExpression(node.parent) && node.parent.name === node ? node.parent : node;
+        const up = reference.parent;
         if (
           ts.isBinaryExpression(up) &&
-          up.left === whole &&
+          up.left === reference &&
           up.operatorToken.kind >= ts.SyntaxKind.FirstAssignment &&
           up.operatorToken.kind <= ts.SyntaxKind.LastAssignment
         ) {
           if (
-            anyWithin(checker.getTypeAtLocation(up.right)) &&
+            containsAny(checker.getTypeAtLocation(up.right)) &&
             !(ts.isArrayLiteralExpression(up.right) && up.right.elements.length === 0)
           )
             problem = describeWrite(up.right);
-        } else if (ts.isVariableDeclaration(up) && up.name === whole) {
+        } else if (ts.isVariableDeclaration(up) && up.name === reference) {
           if (
             up.initializer !== undefined &&
-            anyWithin(checker.getTypeAtLocation(up.initializer)) &&
+            containsAny(checker.getTypeAtLocation(up.initializer)) &&
             !(ts.isArrayLiteralExpression(up.initializer) && up.initializer.elements.length === 0)
           )
             problem = describeWrite(up.initializer);
-        } else if (container && ts.isPropertyAccessExpression(up) && up.expression === whole && ts.isCallExpression(up.parent)) {
+        } else if (
+          container &&
+          ts.isPropertyAccessExpression(up) &&
+          up.expression === reference &&
+          ts.isCallExpression(up.parent)
+        ) {
           if (INSERTING_METHODS.has(up.name.text))
             for (const argument of up.parent.arguments)
-              if (anyWithin(checker.getTypeAtLocation(argument))) problem ??= describeWrite(argument);
+              if (containsAny(checker.getTypeAtLocation(argument))) problem ??= describeWrite(argument);
         } else if (
           container &&
           ts.isElementAccessExpression(up) &&
-          up.expression === whole &&
+          up.expression === reference &&
           ts.isBinaryExpression(up.parent) &&
           up.parent.left === up
         ) {
-          if (anyWithin(checker.getTypeAtLocation(up.parent.right))) problem = describeWrite(up.parent.right);
-        } else if (container && ts.isCallExpression(up) && up.arguments.includes(whole)) {
-          const parameter = checker.getContextualType(whole);
-          if (parameter === undefined || anyWithin(parameter)) problem = describeWrite(whole);
+          if (containsAny(checker.getTypeAtLocation(up.parent.right))) problem = describeWrite(up.parent.right);
+        } else if (container && ts.isCallExpression(up) && up.arguments.includes(reference)) {
+          const parameter = checker.getContextualType(reference);
+          if (parameter === undefined || containsAny(parameter)) problem = describeWrite(reference);
         }
       }
       ts.forEachChild(node, visit);
@@ -497,10 +509,11 @@ function findContradictingCheck(
   const { TypeFlags } = ts;
   const members = declared.isUnion() ? declared.types : [declared];
   const has = (flags: number): boolean => members.some((member) => (member.flags & flags) !== 0);
-  const called = members.some((member) => member.getCallSignatures().length > 0);
+  const isCallable = members.some((member) => member.getCallSignatures().length > 0);
   const object = members.some((member) => (member.flags & TypeFlags.Object) !== 0 && member.getCallSignatures().length === 0);
   const nullish = has(TypeFlags.Null | TypeFlags.Undefined);
-  const falsy = nullish || has(TypeFlags.BooleanLike) || (seen.s?.v?.includes('') ?? false) || (seen.d?.v?.includes(0) ?? false);
+  const mayBeFalsy =
+    nullish || has(TypeFlags.BooleanLike) || (seen.s?.v?.includes('') ?? false) || (seen.d?.v?.includes(0) ?? false);
   const allowsTypeof: Readonly<Record<string, boolean>> = {
     string: has(TypeFlags.StringLike),
     number: has(TypeFlags.NumberLike),
@@ -508,7 +521,7 @@ function findContradictingCheck(
     bigint: has(TypeFlags.BigIntLike),
     symbol: has(TypeFlags.ESSymbolLike),
     undefined: has(TypeFlags.Undefined),
-    function: called,
+    function: isCallable,
     object: object || has(TypeFlags.Null),
   };
   let contradiction: string | null = null;
@@ -552,7 +565,7 @@ function findContradictingCheck(
       if (
         (operatorToken.kind === ts.SyntaxKind.BarBarToken || operatorToken.kind === ts.SyntaxKind.AmpersandAmpersandToken) &&
         isParameter(left) &&
-        !falsy
+        !mayBeFalsy
       )
         contradiction = `\`${text}\``;
     }
@@ -560,12 +573,12 @@ function findContradictingCheck(
       ts.isPrefixUnaryExpression(inner) &&
       inner.operator === ts.SyntaxKind.ExclamationToken &&
       isParameter(inner.operand) &&
-      !falsy
+      !mayBeFalsy
     )
       contradiction = `\`${inner.getText()}\``;
-    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !falsy)
+    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !mayBeFalsy)
       contradiction = `\`if (${name.text})\``;
-    if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !falsy) contradiction = `\`${name.text} ?\``;
+    if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !mayBeFalsy) contradiction = `\`${name.text} ?\``;
     if (
       (ts.isPropertyAccessExpression(inner) || ts.isElementAccessExpression(inner) || ts.isCallExpression(inner)) &&
       inner.questionDotToken !== undefined &&

@@ -32,7 +32,7 @@ export interface ReadResult<T> {
  * For each `extract` function, its last results, keyed by store path and `storeVersion`. Without this cache, a long-lived process
  * would read hundreds of stored runs again whenever it starts a run.
  */
-const extracted = new WeakMap<object, ReadonlyMap<string, readonly unknown[]>>();
+const extractCache = new WeakMap<object, ReadonlyMap<string, readonly unknown[]>>();
 
 /**
  * Returns a value that changes with every commit to the store at `path`. An empty write-ahead log is ignored, because a reader
@@ -51,15 +51,15 @@ export async function extractFromStores<T>(places: Places, extract: (view: RunVi
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
   const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
   const unreadable: string[] = [];
-  const [known, now] = [extracted.get(extract), new Map<string, readonly unknown[]>()];
-  extracted.set(extract, now);
+  const [previousCache, nextCache] = [extractCache.get(extract), new Map<string, readonly unknown[]>()];
+  extractCache.set(extract, nextCache);
   const items = runs.flatMap((run) => {
     try {
       const key = `${places.store(run)} ${storeVersion(places.store(run))}`;
       const read = (): T[] =>
         [viewFromRecords(readStore(places.store(run)).records)].flatMap((view) => (view === null ? [] : [extract(view)]));
-      const found = (known?.get(key) as T[] | undefined) ?? read();
-      now.set(key, found);
+      const found = (previousCache?.get(key) as T[] | undefined) ?? read();
+      nextCache.set(key, found);
       return found;
     } catch (error) {
       const cause = error instanceof StoreError ? error.message : `its records are damaged: ${errorMessage(error)}`;

@@ -33,17 +33,18 @@ export function taskShares(task: work.TaskRecord, prerequisites: readonly work.T
   const items = [task, ...prerequisites].map(agentsByItem);
   const agents = [...new Set(items.flat(2))];
   // One function per task, which gives the fraction of the task's items that a coalition closed. `isMember` has a flag per agent.
-  const [own, ...needed] = items.map((closers): Worth => {
-    const alike = Map.groupBy(
+  const [ownWorth, ...prerequisiteWorths] = items.map((closers): Worth => {
+    const itemsByAgents = Map.groupBy(
       closers.map((names) => names.map((name) => agents.indexOf(name))),
       String,
     );
-    const groups = [...alike.values()].map((same) => ({ players: same[0]!, count: same.length }));
+    const groups = [...itemsByAgents.values()].map((same) => ({ players: same[0]!, count: same.length }));
     return (isMember) =>
       groups.reduce((sum, { players, count }) => sum + (players.some((i) => isMember[i] === 1) ? count : 0), 0) / closers.length;
   });
   const worth: Worth = (isMember) =>
-    own!(isMember) * (1 - DEPENDENT_PART + needed.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
+    ownWorth!(isMember) *
+    (1 - DEPENDENT_PART + prerequisiteWorths.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
   // Seed the sampling with the task id, so that every read gives the same score.
   const values = shapleyValues(agents.length, worth, seededRandom(task.spec.id));
   return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);

@@ -178,9 +178,9 @@ function repairedBy(
   const isOwnCheck = ({ rule, detail }: work.Violation): boolean =>
     rule === 'task-check-failed' ? detail.startsWith('task check: ') : rule === 'test-failed' && detail.endsWith(' (new)');
   const causes = rejected.violations.filter(({ rule }) => rule !== 'green-turned-red');
-  const isKept = ({ path, added, removed }: work.FileChange): boolean =>
+  const isUnchangedInLanded = ({ path, added, removed }: work.FileChange): boolean =>
     landed.files.some((file) => file.path === path && file.added === added && file.removed === removed);
-  if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isKept)) return {};
+  if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isUnchangedInLanded)) return {};
   const touches = ({ files }: work.AttemptRecord, path: string): boolean => files.some((file) => file.path === path);
   const endTime = ({ attempt }: Landed): number => attempt.endedAt ?? Infinity;
   const earlier = [...landings.values()]

@@ -44,16 +44,16 @@ export function mergeHistories(
     const identity = (name: string): string => agentIdentity(defined.get(name) ?? firstDefined.get(name) ?? { name });
     for (const attempt of recorded) {
       const { id, agent, at, after, landing } = attempt;
-      const counts = (name: string): boolean => at > Math.max(now - RETENTION_MS, resets.get(name) ?? 0);
-      if (!counts(agent)) continue;
-      const shares = landing?.shares.flatMap((each) => (counts(each.agent) ? [{ ...each, agent: identity(each.agent) }] : []));
+      const isCounted = (name: string): boolean => at > Math.max(now - RETENTION_MS, resets.get(name) ?? 0);
+      if (!isCounted(agent)) continue;
+      const shares = landing?.shares.flatMap((each) => (isCounted(each.agent) ? [{ ...each, agent: identity(each.agent) }] : []));
       if (!attempts.has(id))
         attempts.set(id, {
           ...attempt,
           run,
           name: agent,
           agent: identity(agent),
-          after: after.filter(counts).map(identity),
+          after: after.filter(isCounted).map(identity),
           ...(landing === undefined ? {} : { landing: { ...landing, shares: shares! } }),
         });
       // A fork may have landed the same attempt as another commit.

@@ -78,10 +78,10 @@ export class ChangeHistory {
   async add(commit: LoggedCommit): Promise<Effects> {
     const effects: Effects = new Map(this.#byCommit.get(commit.commit));
     for (const key of parseLandingKeys(commit.message)) {
-      const change = this.#original(key, commit);
+      const change = this.#findChange(key, commit);
       if (change !== undefined) effects.set(change.id, true);
     }
-    for (const [id, wasApplied] of await this.#reverted(commit)) effects.set(id, !wasApplied);
+    for (const [id, wasApplied] of await this.#revertedEffects(commit)) effects.set(id, !wasApplied);
     if (effects.size === 0) return effects;
     this.#byCommit.set(commit.commit, effects);
     this.#bySubject.set(commitSubject(commit), effects);
@@ -93,7 +93,7 @@ export class ChangeHistory {
    * repeat, so the commit must also have been authored during the attempt (from `since` to `at`), or contain the change's
    * subject.
    */
-  #original(key: string, { authored, message }: LoggedCommit): LandedChange | undefined {
+  #findChange(key: string, { authored, message }: LoggedCommit): LandedChange | undefined {
     const at = Number(authored) * 1000;
     const earlier = (this.#byKey.get(key) ?? []).filter(({ since }) => since < at + ROUNDING_MS);
     const latest = earlier.toSorted((a, b) => a.since - b.since);
@@ -101,7 +101,7 @@ export class ChangeHistory {
   }
 
   /** Returns the combined effects of the commits that this one reverts. */
-  async #reverted(commit: LoggedCommit): Promise<Effects> {
+  async #revertedEffects(commit: LoggedCommit): Promise<Effects> {
     const named = [...commit.message.matchAll(REVERTS)];
     const ranges = await Promise.all(
       named.map(async ([, target, mainline]) => (mainline === undefined ? [target!] : this.#commitsIn(`${mainline}..${target}`))),
@@ -116,8 +116,9 @@ export class ChangeHistory {
     // If the commit that the message names is an ancestor, its id is not outdated. The revert then concerns an unrelated commit
     // that merely has the same subject.
     const target = named[0]?.[1];
-    const isOther = target !== undefined && (await this.#git(['merge-base', '--is-ancestor', target, commit.commit])).code === 0;
-    return isOther ? new Map() : effects;
+    const isUnrelated =
+      target !== undefined && (await this.#git(['merge-base', '--is-ancestor', target, commit.commit])).code === 0;
+    return isUnrelated ? new Map() : effects;
   }
 
   /** Returns the commits of a range, oldest first, or none if the range no longer exists. */

@@ -52,8 +52,10 @@ export function reputations(
   const trust = computeTrust(sums);
   const all = [...sums.values()];
   const landed = total(all, ({ priced }) => priced.landed);
-  const usualCost = landed === 0 ? 0 : total(all, ({ priced }) => priced.cost) / landed;
-  return new Map([...sums].map(([agent, agentSums]) => [agent, computeReputation(agentSums, trust.get(agent)!, usualCost)]));
+  const meanCostPerLanded = landed === 0 ? 0 : total(all, ({ priced }) => priced.cost) / landed;
+  return new Map(
+    [...sums].map(([agent, agentSums]) => [agent, computeReputation(agentSums, trust.get(agent)!, meanCostPerLanded)]),
+  );
 }
 
 export function newReputation(): AgentReputation {
@@ -102,13 +104,13 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     if (isFirst) agentSums.tasks += weight;
     if (revert !== undefined) {
       agentSums.counts.reverted += 1;
-      count(agentSums, attempt, 'failures', weightAt(revert.at));
+      addToTallies(agentSums, attempt, 'failures', weightAt(revert.at));
     } else if (repaired.has(attempt.id)) {
       agentSums.counts.repaired += 1;
-      count(agentSums, attempt, 'failures', weight);
-    } else if (isFirst && verdict === 'success') count(agentSums, attempt, 'successes', weight);
+      addToTallies(agentSums, attempt, 'failures', weight);
+    } else if (isFirst && verdict === 'success') addToTallies(agentSums, attempt, 'successes', weight);
     else if (isFirst && verdict === 'failure')
-      count(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
+      addToTallies(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
     if (cost !== null) {
       agentSums.priced.cost += cost * weight;
       agentSums.priced.attempts += weight;
@@ -120,24 +122,24 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     // fault.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
     for (const { agent: other, share } of landing.shares) sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
-    const rate = (other: string, by: number): void =>
+    const addRating = (other: string, by: number): void =>
       void agentSums.ratings.set(other, (agentSums.ratings.get(other) ?? 0) + by * weight);
     for (const id of landing.builtOn) {
       const author = authors.get(id);
       if (author === undefined || author === agent || isFaulty(id)) continue;
-      rate(author, 1);
+      addRating(author, 1);
       sumsFor(author).counts.builtOn += 1;
     }
-    for (const id of landing.repaired ?? []) if (authors.has(id)) rate(authors.get(id)!, -1);
+    for (const id of landing.repaired ?? []) if (authors.has(id)) addRating(authors.get(id)!, -1);
     for (const other of after) {
-      rate(other, -1);
+      addRating(other, -1);
       sumsFor(other).counts.takenOver += 1;
     }
   }
   return sums;
 }
 
-function count(agentSums: Sums, { capabilities }: AttemptHistory, field: keyof Tally, weight: number): void {
+function addToTallies(agentSums: Sums, { capabilities }: AttemptHistory, field: keyof Tally, weight: number): void {
   agentSums[field] += weight;
   for (const name of capabilities) {
     const tally = agentSums.capabilities.get(name) ?? { successes: 0, failures: 0 };
@@ -153,32 +155,32 @@ function count(agentSums: Sums, { capabilities }: AttemptHistory, field: keyof T
  */
 function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   const agents = [...sums.keys()];
-  const checks = agents.length;
+  const checksPeer = agents.length;
   const index = new Map(agents.map((agent, i) => [agent, i]));
   type Edge = readonly [from: number, to: number, value: number];
   const verdicts = [...sums.values()].flatMap((agentSums, i): Edge[] => [
-    [checks, i, posteriorAccuracy(agentSums)],
-    [i, checks, 1],
+    [checksPeer, i, posteriorAccuracy(agentSums)],
+    [i, checksPeer, 1],
   ]);
   const ratings = [...sums.values()].flatMap((agentSums, i) =>
     [...agentSums.ratings].map(([other, value]): Edge => [i, index.get(other)!, Math.max(0, value)]),
   );
   const solve = (edges: readonly Edge[]): Float64Array => {
     const [from, to, value] = [edges.map(([i]) => i), edges.map(([, j]) => j), edges.map(([, , v]) => v)];
-    return eigenTrust({ peers: checks + 1, from, to, value, pretrust: [...agents.map(() => 0), 1] }, RESTART);
+    return eigenTrust({ peers: checksPeer + 1, from, to, value, pretrust: [...agents.map(() => 0), 1] }, RESTART);
   };
   const [rated, unrated] = [solve([...verdicts, ...ratings]), solve(verdicts)];
   return new Map(agents.map((agent, i) => [agent, rated[i]! / (rated[i]! + unrated[i]!)]));
 }
 
 /** Combines the parts into a score. Each part has a prior of 0.5, so that a few attempts move it only a little. */
-function computeReputation(agentSums: Sums, trust: number, usualCost: number): AgentReputation {
+function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: number): AgentReputation {
   const { successes, failures, tasks, shares, priced, counts } = agentSums;
-  const ownCost = (priced.cost + usualCost) / (priced.landed + 1);
+  const ownCost = (priced.cost + meanCostPerLanded) / (priced.landed + 1);
   const parts = {
     accuracy: posteriorAccuracy(agentSums),
     contribution: Math.min(1, (shares + 1) / (tasks + 2)),
-    efficiency: usualCost === 0 ? 0.5 : usualCost / (usualCost + ownCost),
+    efficiency: meanCostPerLanded === 0 ? 0.5 : meanCostPerLanded / (meanCostPerLanded + ownCost),
     trust,
   };
   const score = total(Object.keys(parts) as (keyof typeof parts)[], (part) => parts[part] * WEIGHTS[part]);

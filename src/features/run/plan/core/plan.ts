@@ -139,7 +139,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   }
   const problem = { dag: built.dag, processors: slots, cost };
   const schedule = heft(problem);
-  const limit = bounds(problem);
+  const lowerBounds = bounds(problem);
 
   const rows: PlanRow[] = [];
   for (const node of schedule.order) {
@@ -158,22 +158,22 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const gateTotal = checkTimes.reduce((total, ms) => total + ms, 0);
   const sequential = estimates.reduce((total, estimate) => total + estimate.ms, gateTotal);
   const makespan = schedule.makespan;
-  const shape = {
+  const summary = {
     rows,
     makespan,
     sequential,
-    criticalPath: limit.criticalPath.filter((node) => node % 2 === 0).map((node) => tasks[node / 2]!.id),
-    criticalLength: limit.criticalLength,
+    criticalPath: lowerBounds.criticalPath.filter((node) => node % 2 === 0).map((node) => tasks[node / 2]!.id),
+    criticalLength: lowerBounds.criticalLength,
     gateLength: Math.ceil(gateTotal / gateSlots),
   };
   const swarm = sequential * 10 >= makespan * SPEEDUP_TENTHS_MIN && tasks.length > 1 && agentSlots > 1;
   return {
     ok: true,
     order: rows.map((row) => row.id),
-    ...shape,
+    ...summary,
     speedup: makespan === 0 ? 1 : sequential / makespan,
     swarm,
-    verdict: formatRecommendation(shape, tasks.length, agentSlots, swarm, limits),
+    verdict: formatRecommendation(summary, tasks.length, agentSlots, swarm, limits),
     attemptsMost: tasks.length * limits.attemptsMax + tasks.filter((task) => seniorFor(input, task) !== undefined).length,
     costMost: worstCaseCost(tasks, agentsByName, input),
     defaults: { attempt: ATTEMPT_DEFAULT, check: CHECK_DEFAULT },
@@ -189,7 +189,7 @@ function hashPlan(
   { agents, checks, limits, routing }: PlanInput,
   rows: readonly PlanRow[],
 ): string {
-  const given = tasks.map((t) => {
+  const taskRows = tasks.map((t) => {
     const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
     // Optional fields are appended only when present, so that the hash of a task without them is stable across releases.
     if (t.directory !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities ?? [], t.directory];
@@ -198,7 +198,7 @@ function hashPlan(
   });
   const planned = rows.map((row) => [row.id, row.worker, row.start, row.finish, row.landed]);
   return sha256Hex(
-    `${canonicalJson({ agents, checks, limits, ...(routing === undefined ? {} : { routing }) })}\n${JSON.stringify(given)}\n${JSON.stringify(planned)}`,
+    `${canonicalJson({ agents, checks, limits, ...(routing === undefined ? {} : { routing }) })}\n${JSON.stringify(taskRows)}\n${JSON.stringify(planned)}`,
   );
 }
 

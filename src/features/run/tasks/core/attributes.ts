@@ -24,7 +24,7 @@ const DEPENDS = /^\s*(?:(?:depends(?:[ _-]on)?|blocked[ _-]by|after)\s*:|depends
 
 /** Moves the attributes of a line into `fields` and returns the rest of it. */
 export function takeAttributes(text: string, fields: Fields, line: number, diagnostics: Diagnostics): string {
-  const { groups, unclosed } = parentheses(text);
+  const { groups, unclosed } = findParentheses(text);
   if (unclosed >= 0 && RESTRICTING_KEYS.includes(attributeKey(text.slice(unclosed + 1)) ?? ''))
     diagnostics.problem(line, `\`${clip(text.slice(unclosed))}\` has no closing parenthesis`, 'add `)` after the last value');
   let rest = '';
@@ -44,7 +44,7 @@ export function takeAttributes(text: string, fields: Fields, line: number, diagn
 
 /** Whether attributes begin in this text and continue on the next line. */
 export function hasOpenAttributes(text: string): boolean {
-  const { unclosed } = parentheses(text);
+  const { unclosed } = findParentheses(text);
   if (unclosed < 0) return false;
   const inner = text.slice(unclosed + 1);
   return inner.trim() === '' || isAttribute(attributeKey(inner)) || resembles(attributeKey(inner) ?? '', ATTRIBUTES);
@@ -52,7 +52,7 @@ export function hasOpenAttributes(text: string): boolean {
 
 /** Whether text that is not parsed for attributes seems to contain one, even with a typo or other punctuation. */
 export function mentionsAttribute(text: string): boolean {
-  const prose = (hasCodeSpans(text) ? text.replace(/`[^`]*`/g, '') : text).replace(
+  const prose = (hasBalancedBackticks(text) ? text.replace(/`[^`]*`/g, '') : text).replace(
     /[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g,
     '',
   );
@@ -78,15 +78,15 @@ export function unquote(text: string): string {
 }
 
 /** Whether the backticks are balanced. With a stray one, code spans cannot be identified. */
-function hasCodeSpans(text: string): boolean {
+function hasBalancedBackticks(text: string): boolean {
   return text.split('`').length % 2 === 1;
 }
 
 /** Returns the outermost pairs of parentheses outside code spans, and the offset of the first unclosed one, or -1. */
-function parentheses(text: string): { groups: [number, number][]; unclosed: number } {
+function findParentheses(text: string): { groups: [number, number][]; unclosed: number } {
   const groups: [number, number][] = [];
   const open: number[] = [];
-  const hasSpans = hasCodeSpans(text);
+  const hasSpans = hasBalancedBackticks(text);
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
     if ((char === '`' && hasSpans) || (char === '"' && open.length > 0)) i = Math.max(i, text.indexOf(char, i + 1));

@@ -20,18 +20,18 @@ export function resolveNeeds(
   diagnostics: Diagnostics,
 ): Map<Draft, string[]> {
   const open = drafts.filter((draft) => draft.state === 'open');
-  const { stated, external, waiting } = statedNeeds(drafts, ids, new Set(outside), diagnostics);
+  const { stated, external, waiting } = resolveStatedNeeds(drafts, ids, new Set(outside), diagnostics);
   const children = new Map<Draft, Draft[]>();
   for (const draft of drafts) if (draft.parent !== null) append(children, draft.parent, draft);
   // A group is a parent without work of its own. It does not become a task.
   const isGroup = (draft: Draft): boolean => children.has(draft) && !draft.hasOwnWork;
   // Returns the tasks that a dependency on `draft` stands for: none if it is finished, and its sub-tasks if it is a group.
-  const expand = (draft: Draft): Draft[] => {
+  const expandToTasks = (draft: Draft): Draft[] => {
     if (draft.state === 'done' || draft.state === 'cancelled') return [];
-    return isGroup(draft) ? required(draft).flatMap(expand) : [draft];
+    return isGroup(draft) ? requiredSubtasks(draft).flatMap(expandToTasks) : [draft];
   };
   // Returns a draft's sub-tasks, except the optional ones (`given: false`).
-  const required = (draft: Draft): Draft[] => (children.get(draft) ?? []).filter((child) => child.fields.given !== false);
+  const requiredSubtasks = (draft: Draft): Draft[] => (children.get(draft) ?? []).filter((child) => child.fields.given !== false);
 
   const needs = new Map<Draft, Draft[]>();
   let fulfilled = 0;
@@ -47,7 +47,7 @@ export function resolveNeeds(
     const targets = line.flatMap((ancestor) =>
       (stated.get(ancestor) ?? []).filter((one) => one === ancestor || !(line.includes(one) || lineage(one).includes(ancestor))),
     );
-    needs.set(draft, [...targets, ...required(draft)].flatMap(expand));
+    needs.set(draft, [...targets, ...requiredSubtasks(draft)].flatMap(expandToTasks));
     const reason = line.map((ancestor) => waiting.get(ancestor)).find((one) => one !== undefined);
     if (reason !== undefined) waiting.set(draft, reason);
   }
@@ -106,27 +106,27 @@ interface StatedNeeds {
  * Looks up the dependencies that the drafts state explicitly. An unknown name in `needs` is a problem that rejects the list,
  * while one in prose or a tracker's link gets at most a note.
  */
-function statedNeeds(
+function resolveStatedNeeds(
   drafts: readonly Draft[],
   ids: ReadonlyMap<Draft, string>,
   outside: ReadonlySet<string>,
   out: Diagnostics,
 ): StatedNeeds {
-  const find = createDraftLookup(drafts, ids);
+  const findDraft = createDraftLookup(drafts, ids);
   const result: StatedNeeds = { stated: new Map(), external: new Map(), waiting: new Map() };
-  const missing = (draft: Draft, { name, state, tentative }: Reference): void => {
+  const handleMissingReference = (draft: Draft, { name, state, tentative }: Reference): void => {
     if (state === 'open' || state === 'postponed') result.waiting.set(draft, name);
     else if (state === undefined && tentative !== true)
       out.note(draft.line, `depends on \`${clip(name)}\`, which matches no single task in this list; it runs without waiting`);
   };
   for (const draft of drafts) {
     for (const { name } of draft.blocks) {
-      const blocked = find(name);
+      const blocked = findDraft(name);
       if (blocked !== undefined && blocked !== draft) append(result.stated, blocked, draft);
     }
     if (draft.state !== 'open') continue;
     for (const name of readListField(draft.fields.needs, 'needs', draft.line, out)) {
-      const need = find(name);
+      const need = findDraft(name);
       if (need !== undefined && !(need === draft && outside.has(name))) append(result.stated, draft, need);
       else if (outside.has(name)) append(result.external, draft, name);
       else if (out.problems.length < 20) {
@@ -137,9 +137,9 @@ function statedNeeds(
       }
     }
     for (const reference of draft.dependsOn) {
-      const need = find(reference.name);
+      const need = findDraft(reference.name);
       if (need === undefined && outside.has(reference.name)) append(result.external, draft, reference.name);
-      else if (need === undefined) missing(draft, reference);
+      else if (need === undefined) handleMissingReference(draft, reference);
       else if (need !== draft) append(result.stated, draft, need);
     }
   }

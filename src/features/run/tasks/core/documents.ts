@@ -43,20 +43,20 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
   }
   if (!isSeq<ParsedNode>(list)) return reportNoList('write `- title: fix the parser`, one entry per task', diagnostics);
   // Records the line of each sub-task, at any depth, for the reader's messages.
-  const noteLines = (node: unknown, value: unknown): void => {
+  const recordSubtaskLines = (node: unknown, value: unknown): void => {
     if (!isMap(node) || !isRecord(value)) return;
     for (const [key, entries] of Object.entries(value)) {
       const inner = Array.isArray(entries) && fieldMeaning(key)?.meaning === 'subtasks' ? node.get(key, true) : null;
       if (!isSeq<ParsedNode>(inner)) continue;
       lines.set(entries, inner.items.map(getLine));
-      inner.items.forEach((item, i) => noteLines(item, (entries as unknown[])[i]));
+      inner.items.forEach((item, i) => recordSubtaskLines(item, (entries as unknown[])[i]));
     }
   };
-  for (const node of bounded(list.items, diagnostics)) {
+  for (const node of withinRecordLimit(list.items, diagnostics)) {
     if (reader.isFull) break;
     const entry = nodeToValue(node, yaml, diagnostics);
     if (entry === null) break;
-    noteLines(node, entry.value);
+    recordSubtaskLines(node, entry.value);
     reader.addValue(entry.value, getLine(node));
   }
   return reader.finish();
@@ -147,7 +147,7 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
     if (key === RALPH_KEY) story = [top['project'], top['description']].filter((part) => typeof part === 'string').join(': ');
   }
   if (!Array.isArray(list)) return reportNoList('write [{"title": "fix the parser"}]', diagnostics);
-  const entries = bounded(list as unknown[], diagnostics);
+  const entries = withinRecordLimit(list as unknown[], diagnostics);
   const lines = entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
   const reader = new RecordReader(diagnostics, lines);
   const lineNumberAt = (i: number): number => lines.get(entries)?.[i] ?? 1;
@@ -192,7 +192,7 @@ function readStories(
 export function readJsonLines(text: string, diagnostics: Diagnostics): Draft[] {
   if (text.trimStart().startsWith('[')) return readJson(text, diagnostics);
   const reader = new RecordReader(diagnostics);
-  bounded(text.split('\n'), diagnostics).forEach((line, i) => {
+  withinRecordLimit(text.split('\n'), diagnostics).forEach((line, i) => {
     const parsed = line.trim() === '' || reader.isFull ? null : parseJson(line, i + 1, diagnostics);
     if (parsed === null) return;
     // The Beads tracker also exports records that are not issues.
@@ -255,7 +255,7 @@ function reportNoList(todo: string, diagnostics: Diagnostics): Draft[] {
   return [];
 }
 
-function bounded<T>(entries: readonly T[], diagnostics: Diagnostics): readonly T[] {
+function withinRecordLimit<T>(entries: readonly T[], diagnostics: Diagnostics): readonly T[] {
   if (entries.length <= RECORDS_MAX) return entries;
   diagnostics.problem(0, `the file has more than ${RECORDS_MAX} entries`, 'split it into several runs');
   return [];

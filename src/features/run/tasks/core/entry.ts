@@ -56,9 +56,9 @@ export function readEntry(
     while (last - i < WRAPPED_LINES_MAX && (lines[last + 1]?.text.trim() ?? '') !== '' && hasOpenAttributes(text))
       text += ` ${lines[++last]!.text.trim()}`;
     // Below the title, `(id: 5)` within a sentence or a signature is far more likely prose than an attribute.
-    const isRead =
+    const mayHaveAttributes =
       i === 0 || standsAlone || /\s\((?:[^()]*[\s,])?(?:claims|checks|needs|allow|repairs|capabilities):/i.test(text);
-    const rest = isRead ? takeAttributes(text, fields, line.number, diagnostics) : text;
+    const rest = mayHaveAttributes ? takeAttributes(text, fields, line.number, diagnostics) : text;
     if (rest === text) kept.push(line);
     else {
       if (i === 0 || !/^[-*+]?$/.test(rest)) kept.push({ ...line, text: /^\s*/.exec(text)![0] + rest });
@@ -74,11 +74,16 @@ export function readEntry(
   const isProse = (line: Line | undefined): boolean =>
     line?.isCode === false && line.text.trim() !== '' && !BULLET.test(line.text);
   if (form === 'item') while (isProse(kept[paragraph])) paragraph++;
-  const above = (i: number): string => lines.find(({ number }) => number === kept[i]!.number - 1)?.text ?? '';
-  while (titleLines < Math.min(paragraph, WRAPPED_LINES_MAX) && continues(above(titleLines), kept[titleLines]!.text))
+  const originalLineAbove = (i: number): string => lines.find(({ number }) => number === kept[i]!.number - 1)?.text ?? '';
+  while (
+    titleLines < Math.min(paragraph, WRAPPED_LINES_MAX) &&
+    continuesSentence(originalLineAbove(titleLines), kept[titleLines]!.text)
+  )
     titleLines++;
   const endsInAttributes =
-    paragraph > titleLines && /\)\W?$/.test(above(titleLines).slice(-2)) && above(titleLines) !== kept[titleLines - 1]!.text;
+    paragraph > titleLines &&
+    /\)\W?$/.test(originalLineAbove(titleLines).slice(-2)) &&
+    originalLineAbove(titleLines) !== kept[titleLines - 1]!.text;
   const texts = kept.map((line) => line.text);
   fields.title = texts
     .slice(0, titleLines)
@@ -95,13 +100,13 @@ export function readEntry(
         .split('\n', paragraph - titleLines)
         .join('\n'),
     ).length;
-  const stated = form === 'section' ? prose.filter((line, i) => i === 0 || DEPENDENCY_LINE.test(line.text)) : prose;
-  for (const reference of referencesIn(stated.map((line) => line.text).join('\n'))) draft.dependsOn.push(reference);
+  const dependencyLines = form === 'section' ? prose.filter((line, i) => i === 0 || DEPENDENCY_LINE.test(line.text)) : prose;
+  for (const reference of referencesIn(dependencyLines.map((line) => line.text).join('\n'))) draft.dependsOn.push(reference);
   return draft;
 }
 
 /** Whether `line` continues the sentence of the line above it. */
-function continues(above: string, line: string): boolean {
+function continuesSentence(above: string, line: string): boolean {
   if (/^\p{Ll}/u.test(line)) return true;
   if (line.length > TITLE_LINE_MAX) return false;
   const end = above.trimEnd().slice(-40);

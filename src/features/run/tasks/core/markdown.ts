@@ -113,7 +113,7 @@ class ListReader {
   readonly #diagnostics: Diagnostics;
   readonly #placed: Placed[] = [];
   /** The prose blocks that were considered as a task's context, with their text. */
-  readonly #used = new Map<Block, string>();
+  readonly #contextTexts = new Map<Block, string>();
   #contextMax = CONTEXT_MAX;
   #openTasks = 0;
 
@@ -212,7 +212,7 @@ class ListReader {
     if (candidates.some((child) => this.#isSubtask(child, marks.title))) subtasks = candidates;
     else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(containsOpenBox);
     const head = { number: block.line, text: marks.title, isCode: false };
-    const body = this.#body(block, subtasks);
+    const body = this.#bodyLines(block, subtasks);
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
     const draft = readEntry(
       head,
@@ -224,7 +224,7 @@ class ListReader {
     if (state === 'open') this.#openTasks++;
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
-    if (state === 'open') draft.context = this.#context(above);
+    if (state === 'open') draft.context = this.#buildContext(above);
     if (block.number !== null && parent === null) draft.aliases.push(block.number);
     if (marks.isOptional) draft.fields.given = false;
     this.#placed.push({
@@ -246,8 +246,11 @@ class ListReader {
     if (block.kind !== 'item') return false;
     const { box, title } = parseMarkers(block.title);
     const below = block.children[0]?.kind === 'text' ? this.#lineAt(block.children[0].line) : '';
-    const isOwn = (hasAttributes(title) && !title.startsWith('(')) || hasAttributes(below) || isSubNumber(title, parentTitle);
-    return (isOwn && (box !== null || !this.#isChecklist)) || block.children.some((child) => this.#isSubtask(child, title));
+    const hasOwnIdentity =
+      (hasAttributes(title) && !title.startsWith('(')) || hasAttributes(below) || isSubNumber(title, parentTitle);
+    return (
+      (hasOwnIdentity && (box !== null || !this.#isChecklist)) || block.children.some((child) => this.#isSubtask(child, title))
+    );
   }
 
   #containsBox(block: Block): boolean {
@@ -258,7 +261,7 @@ class ListReader {
   }
 
   /** Returns the lines of `block` after its first, without those of `subtasks`. */
-  #body(block: Block, subtasks: readonly Block[]): Line[] {
+  #bodyLines(block: Block, subtasks: readonly Block[]): Line[] {
     const lines: Line[] = [];
     let next = 0;
     for (let number = block.line + 1; number <= block.end; number++) {
@@ -272,17 +275,18 @@ class ListReader {
   }
 
   /** Builds a task's context: its heading path, and as much of the prose as fits. */
-  #context({ path, prose }: Surroundings): string {
+  #buildContext({ path, prose }: Surroundings): string {
     let context = path.length === 0 ? '' : `Part of: ${path.join(' > ')}`;
     for (const block of prose) {
       if (block.end - block.line > this.#contextMax) continue;
-      const text = this.#used.get(block) ?? outdent(this.#outline.lines.slice(block.line - 1, block.end));
+      const text = this.#contextTexts.get(block) ?? outdent(this.#outline.lines.slice(block.line - 1, block.end));
       if (context.length + text.length > this.#contextMax) {
-        if (!this.#used.has(block)) this.#diagnostics.note(block.line, 'too long to repeat in every task; left out', block.end);
-        this.#used.set(block, text);
+        if (!this.#contextTexts.has(block))
+          this.#diagnostics.note(block.line, 'too long to repeat in every task; left out', block.end);
+        this.#contextTexts.set(block, text);
         continue;
       }
-      this.#used.set(block, text);
+      this.#contextTexts.set(block, text);
       context += context === '' ? text : `${block.kind === 'item' ? '\n' : '\n\n'}${text}`;
     }
     return context;
@@ -315,7 +319,8 @@ class ListReader {
    * effect.
    */
   #noteUnread(block: Block): void {
-    if (!this.#used.has(block)) return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
+    if (!this.#contextTexts.has(block))
+      return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
     for (let line = block.line; line <= block.end; line++) {
       const text = this.#lineAt(line);
       if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, '')))

@@ -64,19 +64,19 @@ export function applyNumbering(
   const open = placed.filter(({ draft }) => draft.state === 'open');
   const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(draftTitle(draft)));
   const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
-  let order: string | null = null;
-  if (fractionMatching(SPEC_KIT) >= 0.5) order = orderSpecKit(placed, diagnostics);
+  let orderNote: string | null = null;
+  if (fractionMatching(SPEC_KIT) >= 0.5) orderNote = orderSpecKit(placed, diagnostics);
   else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5)
-    order = orderKiro(drafts, hasExplicitNeeds, diagnostics);
+    orderNote = orderKiro(drafts, hasExplicitNeeds, diagnostics);
   else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
     orderInSequence(drafts);
-    order = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
+    orderNote = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
   }
   if (!setsOrder) return drafts;
-  if (order !== null) diagnostics.note(0, order);
+  if (orderNote !== null) diagnostics.note(0, orderNote);
   if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, phases, diagnostics)) return drafts;
   const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
-  if (order === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0))
+  if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0))
     diagnostics.note(
       0,
       'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`, or use --read-as ordered',
@@ -93,7 +93,7 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
   const parents = new Set(placed.map(({ draft }) => draft.parent));
   let previous: Draft[] = [];
   let current: Draft[] = [];
-  let parallelIn: number | null = null;
+  let parallelSection: number | null = null;
   for (const { draft, section } of placed) {
     const id = SPEC_KIT.exec(draftTitle(draft))?.[1];
     if (id !== undefined) draft.fields.id ??= id;
@@ -104,8 +104,8 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
       continue;
     }
     const isParallel = draftTitle(draft).includes('[P]');
-    if (!isParallel || parallelIn !== section) [previous, current] = [current, []];
-    parallelIn = isParallel ? section : null;
+    if (!isParallel || parallelSection !== section) [previous, current] = [current, []];
+    parallelSection = isParallel ? section : null;
     draft.after = previous;
     current.push(draft);
   }

@@ -55,7 +55,7 @@ export function parseMarkdownOutline(text: string, diagnostics: Diagnostics): Ou
   lengthenOuterFences(source);
   const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
   const lines = withoutComments(source, code, diagnostics).map((line, i) => (code.has(i + 1) ? line : withStandardMarker(line)));
-  return { lines, blocks: parse(lines, 0, 0), code, frontMatter };
+  return { lines, blocks: parseLines(lines, 0, 0), code, frontMatter };
 }
 
 /** Returns the number of the first line that is nested too deeply, by markers or by indentation, or 0 if there is none. */
@@ -112,11 +112,11 @@ function lengthenOuterFences(lines: string[]): void {
   // A fence without a language opens an inner block if it follows a blank line or a colon, and has text directly below it.
   const isIntroduced = (i: number): boolean =>
     /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
-  let longer = ''; // the marker of an open fence that needs no lengthening (four or more backticks, or tildes), or ''
+  let longFence = ''; // the marker of an open fence that needs no lengthening (four or more backticks, or tildes), or ''
   lines.forEach((line, i) => {
     const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
-    if (long !== undefined && depth === 0) longer = longer === '' ? long : long.startsWith(longer) ? '' : longer;
-    if (longer !== '') return;
+    if (long !== undefined && depth === 0) longFence = longFence === '' ? long : long.startsWith(longFence) ? '' : longFence;
+    if (longFence !== '') return;
     const info = /^[ \t]{0,40}```([^`]*)$/.exec(line)?.[1]!.trim();
     if (info === undefined) return;
     if (depth === 0) [start, depth, isNested] = [i, 1, false];
@@ -171,7 +171,7 @@ function withStandardMarker(line: string): string {
 }
 
 /** Parses lines into blocks. `offset` is the number of lines of the file before `lines`. */
-function parse(lines: readonly string[], offset: number, startDepth: number): Block[] {
+function parseLines(lines: readonly string[], offset: number, startDepth: number): Block[] {
   const block = (kind: Block['kind'], from: number, to: number, more: Partial<Block> = {}): Block => {
     let end = to;
     while (end > from && (lines[end - 1] ?? '').trim() === '') end--;
@@ -182,11 +182,11 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
   const text = (from: number, to: number, depth: number): Block[] => {
     if (from > to) return [];
     const own = lines.slice(from - 1, to);
-    const hidden = depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
-    if (hidden < 0) return [block('text', from, to)];
-    const indent = indentWidth(own[hidden]!);
-    const rest = own.slice(hidden).map((line) => ' '.repeat(Math.max(0, indentWidth(line) - indent)) + line.trimStart());
-    return [...text(from, from + hidden - 1, depth), ...parse(rest, offset + from + hidden - 1, depth + 1)];
+    const checklistIndex = depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
+    if (checklistIndex < 0) return [block('text', from, to)];
+    const indent = indentWidth(own[checklistIndex]!);
+    const rest = own.slice(checklistIndex).map((line) => ' '.repeat(Math.max(0, indentWidth(line) - indent)) + line.trimStart());
+    return [...text(from, from + checklistIndex - 1, depth), ...parseLines(rest, offset + from + checklistIndex - 1, depth + 1)];
   };
 
   const convert = (node: Node, depth: number): Block[] => {

@@ -85,16 +85,16 @@ export function areLinesTasks({ blocks, lines }: Outline): 'yes' | 'perhaps' | '
     return kind === 'text' ? own : kind === 'item' ? own.slice(1).filter((text) => /^\p{Lu}/u.test(text)) : [];
   });
   const isWrapped = (i: number): boolean => (plain[i - 1]?.length ?? 0) >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(plain[i] ?? '');
-  const entries = plain.filter(
+  const candidateLines = plain.filter(
     (text, i) => /^\p{L}/u.test(text) && !/:\W{0,2}$/.test(text.slice(-3)) && !isWrapped(i) && !isWrapped(i + 1),
   );
-  if (entries.length < 3 || items.some(({ title }) => hasAttributes(title))) return 'no';
-  const bare = entries.filter((text) => !/[.!?]$/.test(text.trimEnd())).length;
-  const words = items.filter(({ title }) => title.split(/\s+/, 2).length === 1).length;
+  if (candidateLines.length < 3 || items.some(({ title }) => hasAttributes(title))) return 'no';
+  const unpunctuatedLines = candidateLines.filter((text) => !/[.!?]$/.test(text.trimEnd())).length;
+  const oneWordItems = items.filter(({ title }) => title.split(/\s+/, 2).length === 1).length;
   const hasTaskList = blocks.some(
     (block) => block.kind !== 'item' && block.level !== 1 && sectionKind(lines[block.end - 1]!.slice(0, 100)) === 'tasks',
   );
-  return !hasTaskList && (words * 2 > items.length || bare > Math.max(2, items.length)) ? 'yes' : 'perhaps';
+  return !hasTaskList && (oneWordItems * 2 > items.length || unpunctuatedLines > Math.max(2, items.length)) ? 'yes' : 'perhaps';
 }
 
 /** Whether a section consists of several lines that are not sentences. */

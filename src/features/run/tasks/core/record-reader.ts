@@ -53,7 +53,7 @@ export class RecordReader {
 
   /** Maps each array of sub-tasks to the lines of its entries. */
   readonly #entryLines: ReadonlyMap<unknown, readonly number[]>;
-  #open = 0;
+  #openCount = 0;
 
   constructor(diagnostics: Diagnostics, entryLines: ReadonlyMap<unknown, readonly number[]> = new Map()) {
     this.#diagnostics = diagnostics;
@@ -62,7 +62,7 @@ export class RecordReader {
 
   /** Whether the list has too many open tasks and will be rejected, so that reading further is pointless. */
   get isFull(): boolean {
-    return this.#open > TASKS_MAX;
+    return this.#openCount > TASKS_MAX;
   }
 
   /** Adds a string or object as a task. Returns null if the value is not a task or the list is full. */
@@ -80,7 +80,7 @@ export class RecordReader {
    * for example, and `own` covers Skein's attributes such as `checks`. `parent` is set for a nested sub-task.
    */
   addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
-    const all = this.#byMeaning(given, line);
+    const all = this.#groupByMeaning(given, line);
     const fieldsWith = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
     const fields: Fields = {};
     for (const [name, value] of fieldsWith('own')) {
@@ -147,7 +147,7 @@ export class RecordReader {
         depth = above === child ? DEPTH_MAX : depth + 1;
       if (depth >= DEPTH_MAX)
         this.#diagnostics.problem(child.line, 'parents form a cycle or too long a chain', 'remove one of them');
-      else this.#adopt(child, parent);
+      else this.#linkToParent(child, parent);
     }
     const parents = new Set(this.#drafts.map((draft) => draft.parent));
     for (const epic of this.#epics) {
@@ -162,11 +162,11 @@ export class RecordReader {
 
   #add(draft: Draft): Draft {
     this.#drafts.push(draft);
-    if (draft.state === 'open') this.#open++;
+    if (draft.state === 'open') this.#openCount++;
     return draft;
   }
 
-  #adopt(child: Draft, parent: Draft): void {
+  #linkToParent(child: Draft, parent: Draft): void {
     const text = scalarText(parent.fields.text).trim();
     const fits = text.length <= PARENT_TEXT_MAX;
     if (!fits) this.#diagnostics.note(parent.line, 'the description is too long to repeat in every sub-task; they get the title');
@@ -175,7 +175,7 @@ export class RecordReader {
   }
 
   /** Groups the non-empty fields by meaning, in order of precedence. */
-  #byMeaning(given: readonly Field[], line: number): Map<Meaning, Field[]> {
+  #groupByMeaning(given: readonly Field[], line: number): Map<Meaning, Field[]> {
     const all = new Map<Meaning, Field[]>();
     for (const field of given.toSorted(([a], [b]) => (fieldMeaning(a)?.rank ?? 0) - (fieldMeaning(b)?.rank ?? 0))) {
       const [name, value] = field;

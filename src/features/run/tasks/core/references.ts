@@ -30,7 +30,7 @@ export function referencesIn(text: string): Reference[] {
       const name = range ?? NAME.exec(rest);
       if (name === null || /^(?:none|nothing|n|-)$/i.test(name[1]!)) break;
       rest = rest.slice(name[0].length);
-      if (range !== null) found.push(...expand(range[1]!, range[2]!));
+      if (range !== null) found.push(...expandRange(range[1]!, range[2]!));
       else {
         const isId = /^(?:#\d+|T\d{3,4}[a-z]?|[A-Z][A-Z0-9]+-\d+)$/.test(name[1]!) || /^(?:task|step)s? \d/i.test(name[0]);
         // Accept a name that does not look like an id only if a separator or the end of the line follows. In `after 3 retries`
@@ -47,7 +47,7 @@ export function referencesIn(text: string): Reference[] {
   return found;
 }
 
-function expand(first: string, last: string): Reference[] {
+function expandRange(first: string, last: string): Reference[] {
   const length = Math.max(1, Number(last) - Number(first) + 1);
   return Array.from({ length }, (_, i) => ({ name: `T${String(Number(first) + i).padStart(first.length, '0')}` }));
 }

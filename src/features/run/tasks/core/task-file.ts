@@ -88,7 +88,12 @@ export function parseTasks(
   const forms = FORMS.filter((form) => options.readAs?.includes(form));
   if (forms.length > 0 && format !== 'markdown' && format !== 'text')
     return parseFailure(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
-  return draftsToTasks(() => read(clean, format, readCsv, options.readAs ?? [], diagnostics), otherIds, options, diagnostics);
+  return draftsToTasks(
+    () => readByFormat(clean, format, readCsv, options.readAs ?? [], diagnostics),
+    otherIds,
+    options,
+    diagnostics,
+  );
 }
 
 /**
@@ -133,8 +138,8 @@ export function parseFolder(
     }
     const drafts = reader.finish();
     // A parent has its own acceptance criteria. So once none of its sub-tasks is open, the parent runs as a task itself.
-    const groups = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
-    for (const draft of drafts) draft.hasOwnWork ||= !groups.has(draft);
+    const parentsOfOpenTasks = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
+    for (const draft of drafts) draft.hasOwnWork ||= !parentsOfOpenTasks.has(draft);
     const names = clip(files.map(({ name }) => name).join(', '));
     if (drafts.length === 0 && diagnostics.problems.length === 0)
       diagnostics.problem(
@@ -216,7 +221,7 @@ function toParsedTasks(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: '
   return problems.length > 0 ? { ok: false, problems } : { ok: true, tasks, notes: diagnostics.notes(unit) };
 }
 
-function read(
+function readByFormat(
   text: string,
   format: Format,
   readCsv: CsvReader | undefined,

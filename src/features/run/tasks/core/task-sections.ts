@@ -52,13 +52,15 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   const tasks = findSections(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
   const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : findSections(outline.blocks, isTaskHeading);
   const sections = labelled.length > 0 ? labelled : sectionsWithCriteria(outline);
-  const inside = new Set(sections.flatMap(({ blocks }) => blocks));
-  const steps = boxesIn([...inside]);
-  const asides = findNonTaskCheckboxes(outline, inside, sections);
-  const others = outline.blocks.filter((block) => !inside.has(block) && !asides.has(block) && boxesIn([block]).length > 0);
+  const sectionBlocks = new Set(sections.flatMap(({ blocks }) => blocks));
+  const steps = boxesIn([...sectionBlocks]);
+  const nonTaskCheckboxes = findNonTaskCheckboxes(outline, sectionBlocks, sections);
+  const outsideTasks = outline.blocks.filter(
+    (block) => !sectionBlocks.has(block) && !nonTaskCheckboxes.has(block) && boxesIn([block]).length > 0,
+  );
   // The checkboxes are the tasks if there is no task section, if a checkbox inside one is explicitly a task, or if all checkboxes
   // lie outside the sections.
-  if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || (steps.length === 0 && others.length > 0)))) {
+  if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || (steps.length === 0 && outsideTasks.length > 0)))) {
     const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
     for (const { heading } of sections) diagnostics.note(heading.line, hint);
     if (sections.length === 0 && !isForced) noteCriteria(outline, diagnostics);
@@ -66,16 +68,16 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   }
 
   const items = new Map(sections.map((section) => [section.heading, sectionToItem(section, outline.lines)]));
-  const first = outline.blocks.findIndex((block) => items.has(block) || block === others[0]);
+  const first = outline.blocks.findIndex((block) => items.has(block) || block === outsideTasks[0]);
   const ancestors = enclosingHeadings(outline.blocks, first);
   const reading =
     'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes';
   for (const { line } of items.keys()) diagnostics.note(line, reading);
-  for (const { line, end } of asides)
+  for (const { line, end } of nonTaskCheckboxes)
     diagnostics.note(line, 'checkboxes outside the task headings that are not read as tasks', end);
-  for (const { line } of others) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
+  for (const { line } of outsideTasks) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
   return outline.blocks.flatMap((block, i): Block | Block[] => {
-    if (inside.has(block) || asides.has(block)) return [];
+    if (sectionBlocks.has(block) || nonTaskCheckboxes.has(block)) return [];
     // Sections above the first task, such as "Architecture", introduce all tasks.
     if (i < first && !ancestors.has(block)) return { ...block, kind: 'text', level: 0 };
     return items.get(block) ?? block;
@@ -134,20 +136,24 @@ function noteCriteria(outline: Outline, diagnostics: Diagnostics): void {
 }
 
 /** Returns the checkboxes outside the task sections that are not work, such as a table of contents or a reviewer's checklist. */
-function findNonTaskCheckboxes({ blocks, lines }: Outline, inside: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
+function findNonTaskCheckboxes(
+  { blocks, lines }: Outline,
+  sectionBlocks: ReadonlySet<Block>,
+  sections: readonly Section[],
+): Set<Block> {
   const taskLabel = (title: string): string | undefined => LABEL.exec(parseMarkers(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
   const labels = new Set(sections.map(({ heading }) => taskLabel(heading.title) ?? ''));
-  const asides = new Set<Block>();
+  const nonTaskCheckboxes = new Set<Block>();
   let [heading, label] = ['', ''];
   for (const block of sections.length === 0 ? [] : blocks) {
     if (block.kind === 'heading') [heading, label] = [block.level > 1 && phaseIn(block.title) === null ? block.title : '', ''];
     else if (block.kind === 'text') label = lines[block.end - 1]!.slice(0, 100);
-    const boxes = inside.has(block) ? [] : boxesIn([block]);
+    const boxes = sectionBlocks.has(block) ? [] : boxesIn([block]);
     if (boxes.length === 0 || boxes.some(isExplicitTask)) continue;
     if (NON_TASK_SECTION.test(heading) || CRITERIA.test(label) || boxes.every(({ title }) => labels.has(taskLabel(title) ?? '?')))
-      asides.add(block);
+      nonTaskCheckboxes.add(block);
   }
-  return asides;
+  return nonTaskCheckboxes;
 }
 
 /**

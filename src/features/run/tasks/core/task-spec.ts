@@ -46,17 +46,17 @@ export function buildTaskSpec(
   let text = readTextField(fields.text, 'text', line, diagnostics);
   if (title === '') diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
   // A title that is too long is shortened below, so its full version goes at the start of the text.
-  const wholeTitle = title.length > TITLE_MAX ? title : '';
+  const overlongTitle = title.length > TITLE_MAX ? title : '';
   // The context is the headings and the introduction that stand above the task in the task list.
   let context = withoutControls(draft.context);
-  if (context !== '' && wholeTitle.length + context.length + text.length + 4 > TEXT_MAX) {
+  if (context !== '' && overlongTitle.length + context.length + text.length + 4 > TEXT_MAX) {
     diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
     context = '';
   }
   // The first `lead` characters of the text continue the title's paragraph, so the context is inserted after them.
   const lead = context === '' ? 0 : (draft.leadLength ?? 0);
   const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
-  text = [wholeTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
+  text = [overlongTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
   if (text.length > TEXT_MAX)
     diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
   const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
@@ -74,7 +74,7 @@ export function buildTaskSpec(
   const capabilities = readCapabilities(fields.capabilities, line, diagnostics);
   return {
     id,
-    title: wholeTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,
+    title: overlongTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,
     text,
     needs,
     claims,
@@ -127,8 +127,8 @@ function readTextField(value: unknown, key: Key, line: number, diagnostics: Diag
 function readNameField(value: unknown, key: 'agent' | 'repairs', line: number, diagnostics: Diagnostics): string | null {
   const name = unquote(readTextField(value, key, line, diagnostics));
   if (name.length > NAME_MAX) {
-    const todo = `use the name of ${key === 'agent' ? 'an agent' : 'a check'} of this run`;
-    diagnostics.problem(line, `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`, todo);
+    const remedy = `use the name of ${key === 'agent' ? 'an agent' : 'a check'} of this run`;
+    diagnostics.problem(line, `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`, remedy);
   }
   return name === '' ? null : name;
 }

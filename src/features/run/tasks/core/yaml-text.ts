@@ -24,8 +24,8 @@ export function yamlSizeProblem(text: string): TaskProblem | null {
     0,
   );
   // A task is "open" if it is not marked as finished. Only open tasks count towards `TASKS_MAX`.
-  const open = lines.length > TASKS_MAX ? excessTask(text, lines) : null;
-  if (open !== null) return { line: open, what: `more than ${TASKS_MAX} tasks`, todo: split };
+  const excessLine = lines.length > TASKS_MAX ? excessTask(text, lines) : null;
+  if (excessLine !== null) return { line: excessLine, what: `more than ${TASKS_MAX} tasks`, todo: split };
   return values > VALUES_MAX ? { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split } : null;
 }
 
@@ -41,14 +41,14 @@ function excessTask(text: string, lines: readonly string[]): number | null {
   const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
   // Whether a line may mark its task as finished: a status field whose value is not "open", or an inline map, alias or merge key,
   // which could hide such a field.
-  const mayClose = (line: string): boolean => {
+  const mayMarkFinished = (line: string): boolean => {
     const [, key = '', value = ''] = /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
     const isState = key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? '');
     return (isState && stateNamed(value) !== 'open') || /^[ -]{1,40}(?:[{*]|<<)/.test(line);
   };
-  const closed = entries.length > TASKS_MAX ? lines.filter(mayClose).length : 0;
-  if (entries.length - closed <= TASKS_MAX) return null;
-  return closed === 0 ? entries[TASKS_MAX]! : 0;
+  const maybeFinished = entries.length > TASKS_MAX ? lines.filter(mayMarkFinished).length : 0;
+  if (entries.length - maybeFinished <= TASKS_MAX) return null;
+  return maybeFinished === 0 ? entries[TASKS_MAX]! : 0;
 }
 
 /** Explains the parser's first error. Later errors are mostly its consequences. `line` is where the parser noticed the error. */

@@ -44,7 +44,7 @@ export interface DraftJob extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
 }
 
 /** A draft that passed validation, with its text. In this file, a `Verdict` is the result of validating a draft. */
-type Valid = Verdict & { readonly ok: true; readonly text: string };
+type ValidDraft = Verdict & { readonly ok: true; readonly text: string };
 
 export function draftWithAgent(job: DraftJob): Promise<PlanDraft> {
   return new Drafting(job).run();
@@ -58,10 +58,10 @@ class Drafting {
   readonly #draftPath: string;
   readonly #abort = new AbortController();
   /** Why no further attempt may start. */
-  #stopped: Problem | null = null;
+  #stopReason: Problem | null = null;
   #attempts = 0;
   /** Whether a copy of a draft has been saved at `#draftPath`. */
-  #isKept = false;
+  #hasSavedDraft = false;
   /** The usage that the running attempt has reported. */
   #usage: work.AgentUsage | null = null;
 
@@ -78,13 +78,13 @@ class Drafting {
 
   async run(): Promise<PlanDraft> {
     const ended = await this.#runSupervised();
-    const problem = 'kind' in ended ? ended : await this.#deliver(ended.text);
-    const valid = problem === null ? (ended as Valid) : null;
+    const problem = 'kind' in ended ? ended : await this.#writeTaskFile(ended.text);
+    const valid = problem === null ? (ended as ValidDraft) : null;
     const { spent, unknown, tokens } = this.#spending;
     return {
       problem,
       file: valid === null ? null : this.#job.output.path,
-      kept: valid === null && this.#isKept ? this.#draftPath : null,
+      kept: valid === null && this.#hasSavedDraft ? this.#draftPath : null,
       tasks: valid?.tasks.map(({ id, title, needs, claims, checks }) => ({ id, title, needs, claims, checks })) ?? [],
       notes: valid?.notes ?? [],
       agent: this.#agent.name,
@@ -95,13 +95,13 @@ class Drafting {
   }
 
   /** Opens the unrecorded run, watches for halts and for the caller's abort signal, makes the attempts, and cleans up. */
-  async #runSupervised(): Promise<Valid | Problem> {
+  async #runSupervised(): Promise<ValidDraft | Problem> {
     const { run, prepared, signal } = this.#job;
     const { repository, limits, passEnv, access, agents } = prepared;
     const places = repositoryPlaces(repository);
     const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
     const stop = async (what: string, isImmediate: boolean, next: string): Promise<void> => {
-      this.#stopped ??= { kind: 'policy', what, details: [], next };
+      this.#stopReason ??= { kind: 'policy', what, details: [], next };
       if (isImmediate) this.#abort.abort();
     };
     const interrupt = (): void => void stop('drafting was interrupted', true, 'repeat the command to start again');
@@ -121,15 +121,15 @@ class Drafting {
     let host: UnrecordedRun | null = null;
     try {
       host = await openUnrecordedRun(repository, run, { limits, passEnv, access, agents, scopes, onUsage });
-      return await this.#untilValid(host);
+      return await this.#attemptUntilValid(host);
     } catch (error) {
       const isExpected = error instanceof ActivityError || error instanceof InterruptedError || 'code' in Object(error);
-      if (this.#stopped === null && !isExpected) throw error;
-      // The process supervisor may kill the agent for a halt before this process sees that halt and sets `#stopped`. The result
+      if (this.#stopReason === null && !isExpected) throw error;
+      // The process supervisor may kill the agent for a halt before this process sees that halt and sets `#stopReason`. The result
       // is an `InterruptedError`, which is therefore reported like a halt.
       const kind = error instanceof InterruptedError ? 'policy' : 'missing';
       return (
-        this.#stopped ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' }
+        this.#stopReason ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' }
       );
     } finally {
       signal?.removeEventListener('abort', interrupt);
@@ -141,7 +141,7 @@ class Drafting {
   }
 
   /** Creates the clone, and runs the agent until its draft is valid or a limit is reached. `table` has the activities by name. */
-  async #untilValid({ table, io: shared }: UnrecordedRun): Promise<Valid | Problem> {
+  async #attemptUntilValid({ table, io: shared }: UnrecordedRun): Promise<ValidDraft | Problem> {
     const { run, prepared, spec, output, onAttempt } = this.#job;
     const { repository, base, sandbox, limits } = prepared;
     const io: ActivityIo = { ...shared, signal: this.#abort.signal, idempotencyKey: run };
@@ -163,7 +163,7 @@ class Drafting {
     // oxlint-disable no-await-in-loop -- each attempt corrects the one before
     while (failures.length < limits.attemptsMax) {
       const budget = this.#spending.allot();
-      const stopped = this.#stopped ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
+      const stopped = this.#stopReason ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
       if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
       const fence = (this.#attempts += 1);
       onAttempt?.(fence, errors);
@@ -202,14 +202,15 @@ class Drafting {
       if (failure === '' && verdict.ok) return verdict;
       errors = verdict.ok || failure !== '' ? [failure] : verdict.errors;
       failures.push(errors.join('\n'));
-      if (!this.#isKept && failure === '' && result.said !== undefined) errors = [...errors, `the agent said: ${result.said}`];
+      if (!this.#hasSavedDraft && failure === '' && result.said !== undefined)
+        errors = [...errors, `the agent said: ${result.said}`];
     }
     // oxlint-enable no-await-in-loop
     const what = `agent ${this.#agent.name} produced no valid task list in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
-    const next = this.#isKept
+    const next = this.#hasSavedDraft
       ? 'correct the draft and check it with skein plan, or try another agent'
       : 'try again, or try another agent';
-    return { ...(this.#stopped ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
+    return { ...(this.#stopReason ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
   }
 
   /** Runs one attempt and adds its cost to the spending, even if the attempt is interrupted. */
@@ -228,14 +229,14 @@ class Drafting {
   }
 
   /** Validates the draft, and saves a copy whether or not it is valid. */
-  async #validateDraft(path: string): Promise<Valid | (Verdict & { readonly ok: false })> {
+  async #validateDraft(path: string): Promise<ValidDraft | (Verdict & { readonly ok: false })> {
     const draft = await readDraft(path);
     if ('error' in draft) return { ok: false, errors: [draft.error] };
     const { passEnv, agents } = this.#job.prepared;
     const text = new PassedSecrets(passEnv, agents).mask(draft.text);
     await mkdir(dirname(this.#draftPath), { recursive: true });
     await writeAtomic(this.#draftPath, text);
-    this.#isKept = true;
+    this.#hasSavedDraft = true;
     if (text !== draft.text) return { ok: false, errors: ['the draft contains a secret from the environment; remove it'] };
     const verdict = await validateDraft(text, this.#job.output.format);
     return verdict.ok ? { ...verdict, text } : verdict;
@@ -256,7 +257,7 @@ class Drafting {
         next: 'inspect these changes; skein doctor shows the state of the sandbox',
       };
     }
-    if (this.#abort.signal.aborted) return this.#stopped;
+    if (this.#abort.signal.aborted) return this.#stopReason;
     if (over !== undefined) return { kind: 'policy', what: describeLimit(over), details: [], next: '' };
     return provider === undefined || provider.kind === 'rate-limit' ? null : providerProblem(name, provider);
   }
@@ -272,7 +273,7 @@ class Drafting {
   }
 
   /** Writes the valid draft to the task file, and removes the saved copy. */
-  async #deliver(text: string): Promise<Problem | null> {
+  async #writeTaskFile(text: string): Promise<Problem | null> {
     try {
       await writeOutput(this.#job.output, text);
     } catch (error) {

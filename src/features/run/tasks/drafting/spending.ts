@@ -48,8 +48,8 @@ export class DraftSpending {
     // answers `go` with a budget, or `over` with the limit that was exceeded.
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
     const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
-    const over = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
-    if (over !== null) return refuse('policy', describeLimit(over), [], '');
+    const exceeded = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
+    if (exceeded !== null) return refuse('policy', describeLimit(exceeded), [], '');
     return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
   }
 
@@ -78,10 +78,10 @@ export class DraftSpending {
   }
 
   /** `reserved` is the amount that stays set aside in the daily budget for further attempts. */
-  async #write(spent: number, open: number): Promise<void> {
+  async #write(spent: number, reserved: number): Promise<void> {
     if (spent === 0 && !this.#hasEntry) return;
     this.#hasEntry = true;
-    await recordStandaloneSpending(this.#budgetPath, this.#spec.run, spent, open);
+    await recordStandaloneSpending(this.#budgetPath, this.#spec.run, spent, reserved);
   }
 }
 

@@ -76,12 +76,12 @@ export function failureText(input: FailureInput): string {
   if (edits !== undefined) parts.push(editsText(edits));
   let text = truncateBytes(parts.join('\n\n'), FAILURE_MAX - 512, 'start');
 
-  const named = verdicts
+  const rejectingVerdicts = verdicts
     .filter((verdict) => verdict.status !== 'green' && hasViolationFor(verdict.check, violations))
     .slice(0, CHECKS_SHOWN);
-  named.forEach((verdict, i) => {
+  rejectingVerdicts.forEach((verdict, i) => {
     // The checks share the remaining space equally. Space that one check does not use goes to the later checks.
-    const available = Math.floor((FAILURE_MAX - byteLength(text)) / (named.length - i));
+    const available = Math.floor((FAILURE_MAX - byteLength(text)) / (rejectingVerdicts.length - i));
     const output = Object.hasOwn(outputs, verdict.check) ? outputs[verdict.check]! : verdict.tail;
     const outcome = verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
     const head = `\n\nOutput of \`${truncateBytes(oneLine(verdict.check), 200, 'start')}\` (${outcome}):\n`;

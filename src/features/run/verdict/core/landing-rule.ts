@@ -38,7 +38,7 @@ export function findRegressions(
     if (before.status === 'unavailable' || before.status === 'timed-out') continue;
     const after = now.get(before.check);
     if (after === undefined) violations.add('check-could-not-run', `${before.check} was not run`);
-    else compare(before, after, flaky, violations);
+    else compareVerdicts(before, after, flaky, violations);
   }
   return violations.done();
 }
@@ -55,7 +55,12 @@ export function testCounts({ tests, counts }: work.CheckVerdict): work.CheckVerd
 }
 
 /** Adds the violations of one check to `violations`. */
-function compare(before: work.CheckVerdict, after: work.CheckVerdict, flaky: ReadonlySet<string>, violations: Violations): void {
+function compareVerdicts(
+  before: work.CheckVerdict,
+  after: work.CheckVerdict,
+  flaky: ReadonlySet<string>,
+  violations: Violations,
+): void {
   const { check } = before;
   if (after.status === 'unavailable')
     return violations.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
@@ -118,11 +123,11 @@ function compareCounts(
 function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
   if (before.sarif !== undefined && after.sarif !== undefined)
     return newResults(before.sarif.results, after.sarif.results).map(describeResult);
-  const left = new Map<string, number>();
-  for (const finding of before.findings) left.set(finding, (left.get(finding) ?? 0) + 1);
+  const unmatchedCounts = new Map<string, number>();
+  for (const finding of before.findings) unmatchedCounts.set(finding, (unmatchedCounts.get(finding) ?? 0) + 1);
   return after.findings.filter((finding) => {
-    const had = left.get(finding) ?? 0;
-    left.set(finding, had - 1);
+    const had = unmatchedCounts.get(finding) ?? 0;
+    unmatchedCounts.set(finding, had - 1);
     return had <= 0;
   });
 }

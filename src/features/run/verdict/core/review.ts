@@ -103,7 +103,7 @@ export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec | null
  */
 export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly work.ReviewReason[] {
   const rest = reasons.slice(REASONS_MAX);
-  const counted = [...new Set(rest.map(({ kind }) => kind))].map((kind) => {
+  const summaries = [...new Set(rest.map(({ kind }) => kind))].map((kind) => {
     const same = rest.filter((reason) => reason.kind === kind);
     return { kind, detail: `and ${same.length} more (${hashOfRecords(same).slice(0, 12)})` };
   });
@@ -111,7 +111,7 @@ export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly 
     kind,
     detail: detail.length <= DETAIL_MAX ? detail : `${clip(detail, DETAIL_MAX - 3)}...`,
   }));
-  return [...listed, ...counted];
+  return [...listed, ...summaries];
 }
 
 export function asViolations(reasons: readonly work.ReviewReason[]): work.Violation[] {

@@ -9,29 +9,29 @@ export function goFunctions(source: string): SourceFunction[] {
   // `text` has the comments blanked out, and `code` the strings too. Both keep the original offsets.
   const { text, code } = sourceViews(source, 'c');
   const found: SourceFunction[] = [];
-  let outside = '';
-  let previous = 0;
+  let loadTimeCode = '';
+  let previousEnd = 0;
   for (const match of code.matchAll(/^func\s*(?:\(([^()]*)\)\s*)?([\p{L}\p{N}_]+)\s*(?=[[(])/gmu)) {
     const [header, receiver = '', name = ''] = match;
     let start = match.index + header.length;
     if (code[start] === '[') start = closingBracket(code, start) + 1;
-    const results = closingBracket(code, start) + 1;
-    const open = results === 0 ? -1 : bodyStart(code, results);
+    const resultsStart = closingBracket(code, start) + 1;
+    const open = resultsStart === 0 ? -1 : bodyStart(code, resultsStart);
     const close = open < 0 ? -1 : closingBracket(code, open);
     if (close < 0) continue;
-    outside += code.slice(previous, name === 'init' ? close : match.index);
-    previous = close;
+    loadTimeCode += code.slice(previousEnd, name === 'init' ? close : match.index);
+    previousEnd = close;
     found.push({
       name,
       key: `${/(\w+)(?:\[.*\])?\s*$/.exec(receiver)?.[1] ?? ''}.${name}`,
       body: text.slice(open + 1, close),
-      parameters: code.slice(start, results),
-      edits: [...namedResults(text, results, open), insertion(open + 1, ' if true { return };')],
+      parameters: code.slice(start, resultsStart),
+      edits: [...namedResults(text, resultsStart, open), insertion(open + 1, ' if true { return };')],
     });
   }
   // A function that `init` or a package-level initializer calls gets no edits, because the package needs it to load. The key of a
   // plain function, as opposed to a method, starts with a dot.
-  const calledOnLoad = new Set(['init', ...((outside + code.slice(previous)).match(/(?<![\w.])\w+(?=\()/g) ?? [])]);
+  const calledOnLoad = new Set(['init', ...((loadTimeCode + code.slice(previousEnd)).match(/(?<![\w.])\w+(?=\()/g) ?? [])]);
   return found.map((each) => (each.key.startsWith('.') && calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));
 }
 

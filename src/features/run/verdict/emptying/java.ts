@@ -21,8 +21,8 @@ export function javaFunctions(source: string): SourceFunction[] {
   const found: SourceFunction[] = [];
   const header = /(?=[\w$])(?<=(@?[\w$]+|(?<!-)>|\])\s+)([\w$]+)\s*\(/g;
   const body = /\s*(?:throws\s[^{;]*)?\{/y;
-  let outside = '';
-  let previous = 0;
+  let codeOutsideMethods = '';
+  let previousEnd = 0;
   for (let match = header.exec(code); match !== null; match = header.exec(code)) {
     const [, type = '', name = ''] = match;
     const end = closingBracket(code, header.lastIndex - 1);
@@ -41,11 +41,11 @@ export function javaFunctions(source: string): SourceFunction[] {
       parameters,
       edits: [insertion(body.lastIndex, ` if (true) return${value};`)],
     });
-    outside += code.slice(previous, match.index);
-    header.lastIndex = previous = close;
+    codeOutsideMethods += code.slice(previousEnd, match.index);
+    header.lastIndex = previousEnd = close;
   }
   // A method that a static initializer calls gets no edits, because the class needs it to load.
-  const initializers = (outside + code.slice(previous)).match(/\bstatic\b(?:\s*\{[^}]*|[^;{}()=]*=[^;]*)/g) ?? [];
+  const initializers = (codeOutsideMethods + code.slice(previousEnd)).match(/\bstatic\b(?:\s*\{[^}]*|[^;{}()=]*=[^;]*)/g) ?? [];
   const calledOnLoad = new Set(initializers.join(';').match(/(?<![\w$.])[\w$]+(?=\()/g));
   return found.map((each) => (calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));
 }

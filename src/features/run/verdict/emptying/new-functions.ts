@@ -28,14 +28,14 @@ export interface Emptied {
 type Reader = (source: string, path: string) => SourceFunction[];
 
 export async function emptyNewFunctions(changes: readonly SourceChange[]): Promise<Emptied> {
-  const read = [];
+  const parsedFiles = [];
   for (const { path, before, after } of changes) {
     const reader = await functionFinder(path);
-    if (reader !== null) read.push({ path, after, old: reader(before, path), now: reader(after, path) });
+    if (reader !== null) parsedFiles.push({ path, after, old: reader(before, path), now: reader(after, path) });
   }
   // A function that was moved or renamed is not new code.
-  const oldBodies = new Set(read.flatMap(({ old }) => old.map(({ body }) => compact(body))));
-  const added = read.map(({ path, after, old, now }) => {
+  const oldBodies = new Set(parsedFiles.flatMap(({ old }) => old.map(({ body }) => compact(body))));
+  const added = parsedFiles.map(({ path, after, old, now }) => {
     const known = new Set(old.map(({ key }) => key));
     const functions = now.filter(({ key }) => !known.has(key));
     const targets = functions.filter((each) => each.edits.length > 0 && !isTrivial(each) && !oldBodies.has(compact(each.body)));

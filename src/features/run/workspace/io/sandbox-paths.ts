@@ -29,12 +29,12 @@ export function withSandboxPaths(
   also: readonly string[],
   stateDirectories: readonly string[] = [],
 ): Exec {
-  const surveyed = cachedSurveyor();
+  const survey = cachedSurveyor();
   return async (argv, { sandbox, ...options }) => {
     if (sandbox === undefined) return exec(argv, options);
     const view = sandboxVisibility(argv, options.env, sandbox, {
       repository,
-      found: await surveyed(repository),
+      found: await survey(repository),
       also,
       homes: stateDirectories,
       read: [],
@@ -77,7 +77,7 @@ interface SandboxPathInputs {
   readonly read: readonly string[];
 }
 
-const real = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
+const realPaths = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
 
 /**
  * Returns the paths that the sandbox must expose and hide for one program. Every known secret is hidden, unless the user or the
@@ -89,20 +89,25 @@ export function sandboxVisibility(
   sandbox: Sandbox,
   { repository, found, also, homes, read }: SandboxPathInputs,
 ): { readable: string[]; hidden: string[] } {
-  const roots = real([repository, homedir()]);
-  const keys = real([...homes, join(repository, '.skein')]);
-  const secrets = [...new Set([...keys, ...real(found.secrets), ...credentialPaths(process.env, found.gitDirectory)])];
+  const roots = realPaths([repository, homedir()]);
+  const stateDirs = realPaths([...homes, join(repository, '.skein')]);
+  const secrets = [...new Set([...stateDirs, ...realPaths(found.secrets), ...credentialPaths(process.env, found.gitDirectory)])];
   const isSecret = (path: string): boolean => secrets.some((secret) => within(realPath(path) ?? path, secret));
   // A deliberately passed variable, such as KUBECONFIG, grants access to the file that it names.
-  const passed = Object.values(env).filter((value) => value.startsWith('/') && !value.includes(delimiter) && isSecret(value));
-  const listed = [...(sandbox.readable ?? []), ...read, ...passed];
-  const exactly = new Set([...roots, ...real([...listed, ...sandbox.writable])]);
-  // A secret is granted if it is listed itself (`exactly`), or lies inside one of these directories: those that the user made
+  const pathsFromEnv = Object.values(env).filter(
+    (value) => value.startsWith('/') && !value.includes(delimiter) && isSecret(value),
+  );
+  const listed = [...(sandbox.readable ?? []), ...read, ...pathsFromEnv];
+  const grantedPaths = new Set([...roots, ...realPaths([...listed, ...sandbox.writable])]);
+  // A secret is granted if it is listed itself (`grantedPaths`), or lies inside one of these directories: those that the user made
   // readable, and writable ones such as an agent's own state directory. A writable directory that contains the repository or the
   // home directory does not count. Skein's state directories are exposed only if they are listed themselves.
-  const below = [...real(read), ...real(sandbox.writable).filter((path) => !roots.some((root) => within(root, path)))];
+  const grantedDirectories = [
+    ...realPaths(read),
+    ...realPaths(sandbox.writable).filter((path) => !roots.some((root) => within(root, path))),
+  ];
   const isGranted = (path: string): boolean =>
-    exactly.has(path) || (!keys.includes(path) && below.some((directory) => within(path, directory)));
+    grantedPaths.has(path) || (!stateDirs.includes(path) && grantedDirectories.some((directory) => within(path, directory)));
   const tools = (process.env.PATH ?? '').split(delimiter);
   return {
     readable: [

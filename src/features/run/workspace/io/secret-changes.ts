@@ -31,28 +31,28 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 export function withSecretRejection(take: Take, masker: Masker): Take {
   return async (payload, io) => {
     const repository = await repositoryAt(io, payload.repository);
-    const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+    const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir };
     const ref = changeRef(payload.run, payload.task, payload.fence);
-    const held = new Map<string, Buffer>();
+    const pendingBlobs = new Map<string, Buffer>();
     let isClean = false;
     let taken: work.TakeResult | null;
     let violations: work.Violation[];
     let secretFiles: work.Violation[];
     try {
-      taken = await take(payload, { ...io, blobs: bufferedBlobs(held, io.blobs) });
+      taken = await take(payload, { ...io, blobs: bufferedBlobs(pendingBlobs, io.blobs) });
       secretFiles = taken?.violations.filter(({ rule }) => rule === 'secret') ?? [];
-      violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, inside, payload, taken.commit, masker))];
+      violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, gitOptions, payload, taken.commit, masker))];
       isClean = violations.length === 0;
     } finally {
       // Delete the change's ref, and with it the reflog, unless the scan found nothing. That includes a cancellation before the
       // scan.
-      if (!isClean) await gitOk({ exec: direct }, ['update-ref', '-d', ref], inside);
+      if (!isClean) await gitOk({ exec: direct }, ['update-ref', '-d', ref], gitOptions);
     }
     if (taken === null) return null;
-    const patch = held.get(taken.patch.sha256) ?? (await io.blobs.get(taken.patch));
+    const patch = pendingBlobs.get(taken.patch.sha256) ?? (await io.blobs.get(taken.patch));
     if (isClean) return { ...taken, patch: await io.blobs.put(patch) };
 
-    const { tree, time } = await readCommit(io, payload.base, inside);
+    const { tree, time } = await readCommit(io, payload.base, gitOptions);
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}: withheld, it contains a secret\n`;
     const commit = await writeCommit(
       repository.objects,
@@ -60,20 +60,21 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
     );
     await keepRef(io, repository, ref, commit);
     // If screening flagged a whole file as secret, the masker does not know its contents, so the patch cannot be kept.
-    const kept = secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
+    const safePatch =
+      secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
     // The screening findings (`review`) are dropped, because they quote lines of the change.
-    return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(kept) };
+    return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(safePatch) };
   };
 }
 
-/** Returns a blob store that buffers new blobs in `held` instead of persisting them. */
-function bufferedBlobs(held: Map<string, Buffer>, blobs: Blobs): Blobs {
+/** Returns a blob store that buffers new blobs in `pendingBlobs` instead of persisting them. */
+function bufferedBlobs(pendingBlobs: Map<string, Buffer>, blobs: Blobs): Blobs {
   return {
-    get: async (ref) => held.get(ref.sha256) ?? blobs.get(ref),
+    get: async (ref) => pendingBlobs.get(ref.sha256) ?? blobs.get(ref),
     put: (content) => {
       const bytes = Buffer.from(content);
       const sha256 = createHash('sha256').update(bytes).digest('hex');
-      held.set(sha256, bytes);
+      pendingBlobs.set(sha256, bytes);
       return Promise.resolve({ sha256, bytes: bytes.length });
     },
   };
@@ -98,27 +99,27 @@ interface Changed {
  */
 async function addedSecrets(
   io: GitIo,
-  inside: GitOptions,
+  gitOptions: GitOptions,
   { repository, base, workspace }: work.TakePayload,
   commit: string,
   masker: Masker,
 ): Promise<work.Violation[]> {
-  const changed = await changedFiles(io, inside, base, commit);
+  const changed = await changedFiles(io, gitOptions, base, commit);
   // The paths whose workspace file has more secrets than their blob, which shows that a git filter applies to them.
   const filtered = new Set<string>();
   /**
    * Returns the plaintext of a filtered file in the base commit, by running git's smudge filter. Returns nothing for a Git LFS
    * file, because that filter may start a download.
    */
-  const smudged = async (path: string, stored: Buffer): Promise<Buffer> => {
+  const readBasePlaintext = async (path: string, stored: Buffer): Promise<Buffer> => {
     if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) return Buffer.alloc(0);
     return (await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })).bytes;
   };
   // Returns, for each changed file on one side of the change, the variable name of every occurrence of a secret.
-  const search = async (side: 'before' | 'after'): Promise<string[][]> => {
+  const findSecrets = async (side: 'before' | 'after'): Promise<string[][]> => {
     const contents = await readBlobs(
       io,
-      inside,
+      gitOptions,
       changed.flatMap((file) => file[side] ?? []),
     );
     const found: string[][] = [];
@@ -127,7 +128,7 @@ async function addedSecrets(
       if (stored === null) found.push([]);
       else {
         // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
-        const plain = await (side === 'after' ? readWorkspaceFile(join(workspace, path)) : smudged(path, stored));
+        const plain = await (side === 'after' ? readWorkspaceFile(join(workspace, path)) : readBasePlaintext(path, stored));
         const [inStored, inPlain] = [masker.find(stored), masker.find(plain)];
         if (side === 'after' && inPlain.length > inStored.length) filtered.add(path);
         found.push([...masker.find(Buffer.from(path)), ...(inPlain.length > inStored.length ? inPlain : inStored)]);
@@ -135,9 +136,9 @@ async function addedSecrets(
     }
     return found;
   };
-  const after = await search('after');
+  const after = await findSecrets('after');
   if (after.every((names) => names.length === 0)) return [];
-  const before = await search('before');
+  const before = await findSecrets('before');
   const count = (names: readonly string[], name: string): number => names.filter((one) => one === name).length;
   const added = [...new Set(after.flat())].filter((name) => count(after.flat(), name) > count(before.flat(), name));
   const details = changed.flatMap(({ path }, i) =>
@@ -148,8 +149,8 @@ async function addedSecrets(
   return details.slice(0, VIOLATIONS_MAX).map((detail) => ({ rule: 'secret', detail }));
 }
 
-async function changedFiles(io: GitIo, inside: GitOptions, base: string, commit: string): Promise<Changed[]> {
-  const parts = (await gitOk(io, ['diff-tree', '-r', '-z', '--raw', '--no-renames', base, commit], inside)).split('\0');
+async function changedFiles(io: GitIo, gitOptions: GitOptions, base: string, commit: string): Promise<Changed[]> {
+  const parts = (await gitOk(io, ['diff-tree', '-r', '-z', '--raw', '--no-renames', base, commit], gitOptions)).split('\0');
   const blob = (mode = '', id = ''): string | null => (/^:?(?:000000|160000)$/.test(mode) ? null : id);
   const changed: Changed[] = [];
   for (let at = 0; at + 1 < parts.length; at += 2) {
@@ -159,16 +160,16 @@ async function changedFiles(io: GitIo, inside: GitOptions, base: string, commit:
   return changed;
 }
 
-async function readBlobs(io: GitIo, inside: GitOptions, ids: readonly string[]): Promise<Map<string, Buffer>> {
+async function readBlobs(io: GitIo, gitOptions: GitOptions, ids: readonly string[]): Promise<Map<string, Buffer>> {
   const contents = new Map<string, Buffer>();
   if (ids.length === 0) return contents;
   const args = ['cat-file', '--batch'];
-  const done = await git(io, args, { ...inside, stdin: `${[...new Set(ids)].join('\n')}\n` });
-  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, inside, done);
+  const done = await git(io, args, { ...gitOptions, stdin: `${[...new Set(ids)].join('\n')}\n` });
+  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, gitOptions, done);
   for (let at = 0; at < done.bytes.length;) {
     const start = done.bytes.indexOf('\n', at) + 1;
     const [id = '', , size] = done.bytes.toString('latin1', at, start - 1).split(' ');
-    if (size === undefined) throw gitFailure(args, inside, { ...done, err: `the object ${id} is missing` });
+    if (size === undefined) throw gitFailure(args, gitOptions, { ...done, err: `the object ${id} is missing` });
     contents.set(id, done.bytes.subarray(start, start + Number(size)));
     at = start + Number(size) + 1;
   }

@@ -33,7 +33,7 @@ export async function soakCommand(flags: Parsed, surface: Surface): Promise<Repl
   const stopping = new AbortController();
   const stopListening = surface.onSignal(() => stopping.abort());
   const printProgress = (line: string): void => surface.stderr.write(`${clean(line)}\n`);
-  let [shownAt, isKept] = [0, false];
+  let [shownAt, keepsState] = [0, false];
   try {
     const run = unwrap(
       await runSoak({
@@ -58,17 +58,17 @@ export async function soakCommand(flags: Parsed, surface: Surface): Promise<Repl
       }),
     );
     const judged = judgeSoakRun(run);
-    isKept = judged.verdict === 'failed' || flags.on('keep');
+    keepsState = judged.verdict === 'failed' || flags.on('keep');
     const { fleet, seconds, inputs, last, samples } = run;
-    const totals = { fleet, seconds, kills: run.kills, inputs, outputs: last?.outputs ?? 0, home: isKept ? home : null };
+    const totals = { fleet, seconds, kills: run.kills, inputs, outputs: last?.outputs ?? 0, home: keepsState ? home : null };
     return {
       document: { schema: 'skein.soak.v1', ...judged, ...totals, samples },
-      text: () => [...describe(run, judged), ...(isKept ? keptLines(home) : [])].map(clean),
+      text: () => [...describe(run, judged), ...(keepsState ? keptLines(home) : [])].map(clean),
       exit: EXIT[judged.verdict],
     };
   } finally {
     stopListening();
-    if (!isKept) rmSync(home, { recursive: true, force: true, maxRetries: 5 });
+    if (!keepsState) rmSync(home, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 

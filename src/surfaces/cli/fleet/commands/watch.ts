@@ -13,7 +13,7 @@ import { type EventLog, eventLog } from '../event-log.ts';
 import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
 
 /** Events that are not logged, because the ticket status lines are more informative. */
-const ROUTINE = new Set(['completed', 'waiting', 'cancelled', 'output']);
+const UNLOGGED_EVENTS = new Set(['completed', 'waiting', 'cancelled', 'output']);
 
 export async function watchCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const settings = unwrap(serviceSettings(flags, surface));
@@ -39,7 +39,7 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
  */
 async function createWatchFleet(
   directory: string,
-  count: number,
+  repositoryCount: number,
   isClustered: boolean,
   log: EventLog,
   flags: Parsed,
@@ -57,7 +57,7 @@ async function createWatchFleet(
   const { costMax, costDayMax, agentsMax } = limits;
   const maxCostUsd = costMax.value === null ? WATCH_DEFAULTS.maxCostUsd : costMax.value / 1e6;
   const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
-  const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / count;
+  const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / repositoryCount;
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
   const { clients, name, origin, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
   // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
@@ -81,7 +81,7 @@ async function createWatchFleet(
     rounds,
     maxCostUsd,
     dailyBudgetUsd,
-    intervalMs: withinRateLimits(Math.round(seconds * 1000), clients, count),
+    intervalMs: withinRateLimits(Math.round(seconds * 1000), clients, repositoryCount),
     onStatus: (status) => log({ kind: 'ticket', repository: basename(repository), ...status }),
   });
   const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
@@ -89,7 +89,7 @@ async function createWatchFleet(
     if (event.kind === 'started') log({ kind: 'watching', detail: watching });
     // The alert for slow messages is dropped. It is to be expected, because the agents keep the machine busy.
     else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return;
-    else if (!ROUTINE.has(event.kind)) log(event);
+    else if (!UNLOGGED_EVENTS.has(event.kind)) log(event);
   };
   return { definition, home, load: async () => ({ ok: true, value: definition }), log: filtered };
 }

@@ -14,7 +14,7 @@ import { type TsConfig, TsConfigs } from './tsconfig.ts';
 import type { Inspect } from './type-imports.ts';
 
 const MANIFEST = new URL('../../../../../package.json', import.meta.url);
-const OWN_NAME = /^skein(?:\/|$)/;
+const SKEIN_SPECIFIER = /^skein(?:\/|$)/;
 /** Code that makes a CommonJS module load its own file again through Node's regular `require`. See `#load`. */
 const REQUIRE_SELF = 'delete module.constructor._cache[__filename]; module.exports = module.require(__filename);';
 
@@ -28,7 +28,7 @@ export class ProjectLoader {
   #configs = new TsConfigs();
   #sources = this.#newSources();
   #cwd = '';
-  #loads = 0;
+  #loadCount = 0;
   #hasLoadHook = false;
 
   get configs(): TsConfigs {
@@ -37,8 +37,8 @@ export class ProjectLoader {
 
   /** Imports a fleet file, evaluating the user's files anew. `path` must be a real path, without symbolic links. */
   import(path: string, cwd: string): Promise<Readonly<Record<string, unknown>>> {
-    if (this.#loads === 0) registerHooks({ resolve: this.#resolve });
-    this.#loads += 1;
+    if (this.#loadCount === 0) registerHooks({ resolve: this.#resolve });
+    this.#loadCount += 1;
     this.#cwd = cwd;
     this.#configs = new TsConfigs();
     this.#sources = this.#newSources();
@@ -53,7 +53,7 @@ export class ProjectLoader {
    * need a transform.
    */
   readonly #resolve: ResolveHookSync = (specifier, context, next) => {
-    if (OWN_NAME.test(specifier))
+    if (SKEIN_SPECIFIER.test(specifier))
       try {
         return next(specifier, context);
       } catch {
@@ -85,9 +85,9 @@ export class ProjectLoader {
     const isRelativeToLocal = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));
     if ((isRelativeToLocal || !isInstalled(path)) && isFromProject && !path.endsWith('.node')) this.localFiles.add(path);
     const isLocal = this.localFiles.has(path);
-    const url = isImport && isLocal && this.#loads > 1 ? `${pathToFileURL(path).href}?load=${this.#loads}` : resolved.url;
+    const url = isImport && isLocal && this.#loadCount > 1 ? `${pathToFileURL(path).href}?load=${this.#loadCount}` : resolved.url;
     if (isImport && path.endsWith('.json') && original.importAttributes?.type === undefined)
-      return { url: jsonModule(path, this.#loads) };
+      return { url: jsonModule(path, this.#loadCount) };
 
     let { format } = resolved;
     if (SCRIPT.test(path) && (isLocal || /\.(?:[cm]?ts|[jt]sx)$/.test(path))) {
@@ -95,7 +95,7 @@ export class ProjectLoader {
       if (!source.isNative) format = source.format;
       else if (source.format === 'module') format = TYPESCRIPT.test(path) ? 'module-typescript' : 'module';
     }
-    const names = isImport && isFromProject ? this.#hiddenExports(specifier, importer, path, format) : [];
+    const names = isImport && isFromProject ? this.#undetectedExports(specifier, importer, path, format) : [];
     return names.length === 0 ? { ...resolved, format, url } : { url: withNamedExports(url, specifier, names) };
   };
 
@@ -126,7 +126,7 @@ export class ProjectLoader {
     const inspect: Inspect = (specifier, importer) => {
       let target: string;
       try {
-        target = OWN_NAME.test(specifier) ? '' : filePathFromUrl(resolve(specifier, importer).url);
+        target = SKEIN_SPECIFIER.test(specifier) ? '' : filePathFromUrl(resolve(specifier, importer).url);
       } catch {
         return { kind: 'missing' };
       }
@@ -139,7 +139,7 @@ export class ProjectLoader {
     let source = this.#sources.runnable(path, inspect);
     // On a reload, `require` would return the cached ES module, because it ignores the `?load=N` query. So the file is compiled
     // to CommonJS, unless it uses `import.meta`.
-    const isStale = !isImport && this.#loads > 1 && source.format === 'module' && !source.text.has('import', '.', 'meta');
+    const isStale = !isImport && this.#loadCount > 1 && source.format === 'module' && !source.text.has('import', '.', 'meta');
     if (isStale) source = this.#sources.asCommonJs(path);
     if (source.isNative) this.#transformed.delete(path);
     else this.#transformed.set(path, source);
@@ -152,7 +152,7 @@ export class ProjectLoader {
   }
 
   /** The names that the importer takes from a CommonJS module, and that Node's static export detection may miss. */
-  #hiddenExports(specifier: string, importer: string, path: string, format: ResolveFnOutput['format']): string[] {
+  #undetectedExports(specifier: string, importer: string, path: string, format: ResolveFnOutput['format']): string[] {
     if (!SCRIPT.test(importer) || !this.localFiles.has(importer) || !SCRIPT.test(path) || format?.startsWith('module')) return [];
     const { text } = this.#sources.plain(importer);
     const names = text.declarations

@@ -33,7 +33,7 @@ interface Token extends Span {
   readonly value: string;
 }
 
-const DECLARERS = new Set(['const', 'let', 'var', 'function', 'class']);
+const DECLARATION_KEYWORDS = new Set(['const', 'let', 'var', 'function', 'class']);
 
 export class ModuleText {
   readonly declarations: Declaration[] = [];
@@ -48,7 +48,7 @@ export class ModuleText {
       start += value.length;
     }
     for (let i = 0; i < this.#tokens.length; i++) {
-      const [before, value, after] = [this.#at(i - 1), this.#at(i), this.#at(i + 1)];
+      const [before, value, after] = [this.#tokenText(i - 1), this.#tokenText(i), this.#tokenText(i + 1)];
       const isProperty = before === '.' || before === '?.' || (after === ':' && (before === '{' || before === ','));
       if (this.#tokens[i]!.type !== 'IdentifierName' || isProperty) continue;
       const last = value === 'import' || value === 'export' ? this.#readDeclaration(i, value) : null;
@@ -59,7 +59,7 @@ export class ModuleText {
 
   /** Whether the code contains this sequence of tokens, such as `import`, `.`, `meta`. */
   has(...values: readonly string[]): boolean {
-    return this.#tokens.some((_, i) => values.every((value, offset) => this.#at(i + offset) === value));
+    return this.#tokens.some((_, i) => values.every((value, offset) => this.#tokenText(i + offset) === value));
   }
 
   /**
@@ -69,7 +69,7 @@ export class ModuleText {
   assumes(name: string): boolean {
     return (
       this.names.has(name) &&
-      ![...DECLARERS, 'typeof'].some((word) => this.has(word, name)) &&
+      ![...DECLARATION_KEYWORDS, 'typeof'].some((word) => this.has(word, name)) &&
       !this.has(name, '=') &&
       !this.has(name, '}', '=') &&
       !this.has('{', name, ',') &&
@@ -87,13 +87,13 @@ export class ModuleText {
       ({ value, end }, i) =>
         value === '@' ||
         (words.includes(value) &&
-          this.#at(i - 1) !== '.' &&
+          this.#tokenText(i - 1) !== '.' &&
           this.#tokens[i + 1]?.start === end + 1 &&
-          /^(?!(?:in|of|as|from|instanceof)$)[#\p{ID_Start}$_]/u.test(this.#at(i + 1))),
+          /^(?!(?:in|of|as|from|instanceof)$)[#\p{ID_Start}$_]/u.test(this.#tokenText(i + 1))),
     );
   }
 
-  #at(index: number): string {
+  #tokenText(index: number): string {
     return this.#tokens[index]?.value ?? '';
   }
 
@@ -104,23 +104,23 @@ export class ModuleText {
     let i = first + 1;
     const readBinding = (name: string): void => {
       const { start } = tokens[i]!;
-      if (this.#at(i + 1) === 'as') i += 2;
-      const alias = unquoted(this.#at(i));
-      if (this.#at(i + 1) === ',') i += 1;
+      if (this.#tokenText(i + 1) === 'as') i += 2;
+      const alias = unquoted(this.#tokenText(i));
+      if (this.#tokenText(i + 1) === ',') i += 1;
       bindings.push({ name, alias, start, end: tokens[i]?.end ?? start });
       i += 1;
     };
     if (kind === 'import' && tokens[i]?.type === 'IdentifierName') readBinding('default');
-    if (this.#at(i) === '*') readBinding('*');
-    else if (this.#at(i) === '{') {
-      for (i += 1; i < tokens.length && this.#at(i) !== '}';) readBinding(unquoted(this.#at(i)));
+    if (this.#tokenText(i) === '*') readBinding('*');
+    else if (this.#tokenText(i) === '{') {
+      for (i += 1; i < tokens.length && this.#tokenText(i) !== '}';) readBinding(unquoted(this.#tokenText(i)));
       i += 1;
     } else if (bindings.length === 0) return null;
-    const hasSource = this.#at(i) === 'from' && tokens[i + 1]?.type === 'StringLiteral';
+    const hasSource = this.#tokenText(i) === 'from' && tokens[i + 1]?.type === 'StringLiteral';
     if (i > tokens.length || (!hasSource && kind === 'import')) return null;
-    const specifier = hasSource ? unquoted(this.#at(i + 1)) : null;
+    const specifier = hasSource ? unquoted(this.#tokenText(i + 1)) : null;
     let last = hasSource ? i + 1 : i - 1;
-    if (this.#at(last + 1) === 'with') while (last < tokens.length - 1 && this.#at(++last) !== '}');
+    if (this.#tokenText(last + 1) === 'with') while (last < tokens.length - 1 && this.#tokenText(++last) !== '}');
     this.declarations.push({ kind, specifier, bindings, start: tokens[first]!.start, end: tokens[last]!.end });
     return last;
   }

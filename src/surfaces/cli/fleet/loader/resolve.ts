@@ -35,23 +35,23 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
   // `exports` of a package.
   if (mapped !== undefined && !isInstalled(mapped)) return node.file(mapped);
   let failure: unknown;
-  let wanted: string;
+  let wantedPath: string;
   try {
     const resolved = node.specifier(specifier);
     // The CLI's own resolve hook (`module-resolution.ts`) resolves `.mjs` files without checking that they exist. The file may
     // really be `.mts`, so check here.
-    wanted = filePathFromUrl(resolved.url);
-    if (!wanted.endsWith('.mjs') || isFile(wanted) || sourceFile(wanted) === undefined) return resolved;
+    wantedPath = filePathFromUrl(resolved.url);
+    if (!wantedPath.endsWith('.mjs') || isFile(wantedPath) || sourceFile(wantedPath) === undefined) return resolved;
   } catch (error) {
     failure = error;
-    wanted = isBare
+    wantedPath = isBare
       ? filePathFromUrl(getField(error, 'url'))
       : specifier.startsWith('.')
         ? join(importer, '..', specifier)
         : specifier;
-    if (/(?:^|\/)\.{0,2}$/.test(specifier)) wanted += '/';
+    if (/(?:^|\/)\.{0,2}$/.test(specifier)) wantedPath += '/';
   }
-  const found = mapped ?? (wanted.startsWith('/') ? sourceFile(wanted) : undefined);
+  const found = mapped ?? (wantedPath.startsWith('/') ? sourceFile(wantedPath) : undefined);
   if (found !== undefined) return node.file(found);
   if (!isAlias) throw failure;
   throw new AliasError(

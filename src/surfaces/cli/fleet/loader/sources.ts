@@ -54,9 +54,9 @@ export class Sources {
     if (plain.format === 'commonjs') return plain;
     let { code } = plain;
     if (TYPESCRIPT.test(path)) code = withoutTypeImports(code, plain.text, path, inspect);
-    const assumed = COMMONJS_GLOBALS.filter((name) => plain.text.assumes(name));
+    const neededGlobals = COMMONJS_GLOBALS.filter((name) => plain.text.assumes(name));
     // Imports are hoisted, so appending this one keeps the line numbers.
-    if (assumed.length > 0) code += `\nimport { ${assumed.join(', ')} } from "${commonJsGlobals(path)}";`;
+    if (neededGlobals.length > 0) code += `\nimport { ${neededGlobals.join(', ')} } from "${commonJsGlobals(path)}";`;
     return { ...plain, code, isNative: plain.isNative && code === plain.code };
   }
 
@@ -65,22 +65,22 @@ export class Sources {
   }
 
   #read(path: string): Source {
-    const written = readFileSync(path, 'utf8');
+    const original = readFileSync(path, 'utf8');
     // Null if stripping types is not enough, as for JSX or enums, so that the file must be compiled.
-    const stripped = path.endsWith('x') ? null : TYPESCRIPT.test(path) ? withoutTypes(written) : written;
-    const text = new ModuleText(stripped ?? written);
-    const format = detectFormat(path, written, text);
+    const stripped = path.endsWith('x') ? null : TYPESCRIPT.test(path) ? withoutTypes(original) : original;
+    const text = new ModuleText(stripped ?? original);
+    const format = detectFormat(path, original, text);
     const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
     if (stripped === null || text.hasProposedSyntax() || (format === 'commonjs' && hasImports))
-      return this.#compiled(path, written, format);
+      return this.#compiled(path, original, format);
     // Two kinds of TypeScript file need Skein's load hook. Node strips no types below node_modules. And when Node 22 has stripped
     // a CommonJS file, it resolves that file's `require` calls without hooks.
     const needsHook = isInstalled(path) || (format === 'commonjs' && text.names.has('require'));
     return { format, code: stripped, text, isNative: !(TYPESCRIPT.test(path) && needsHook) };
   }
 
-  #compiled(path: string, written: string, format: Source['format']): Source {
-    const code = compile(written, path, format, this.#compilerOptionsFor(path));
+  #compiled(path: string, original: string, format: Source['format']): Source {
+    const code = compile(original, path, format, this.#compilerOptionsFor(path));
     for (const problem of this.#configs.problems) {
       if (!this.#warned.has(problem)) process.emitWarning(`${problem}; its compiler options do not apply`, 'SkeinWarning');
       this.#warned.add(problem);
@@ -93,9 +93,9 @@ export function isInstalled(path: string): boolean {
   return path.includes('/node_modules/');
 }
 
-function withoutTypes(written: string): string | null {
+function withoutTypes(original: string): string | null {
   try {
-    return stripTypeScriptTypes(written);
+    return stripTypeScriptTypes(original);
   } catch {
     return null; // the caller then uses the compiler, which translates the file or reports its syntax error
   }
@@ -105,7 +105,7 @@ function withoutTypes(written: string): string | null {
  * Chooses the module format. ES module syntax overrides a `package.json` that declares CommonJS, as `npm init` does, because Node
  * would otherwise reject the file's imports.
  */
-function detectFormat(path: string, written: string, text: ModuleText): Source['format'] {
+function detectFormat(path: string, original: string, text: ModuleText): Source['format'] {
   const extension = extname(path);
   if (/^\.[cm]/.test(extension)) return extension.startsWith('.m') ? 'module' : 'commonjs';
   if (text.has('export', '=')) return 'commonjs';
@@ -113,7 +113,7 @@ function detectFormat(path: string, written: string, text: ModuleText): Source['
   const hasExports = text.names.has('export') || text.declarations.some(({ kind }) => kind === 'export');
   const assignsExports = text.has('module', '.', 'exports') ? text.assumes('module') : text.assumes('exports');
   if (!hasExports && assignsExports) return 'commonjs';
-  const isModule = hasExports || text.declarations.length > 0 || text.has('import', '.', 'meta') || ESM_SYNTAX.test(written);
+  const isModule = hasExports || text.declarations.length > 0 || text.has('import', '.', 'meta') || ESM_SYNTAX.test(original);
   return isModule ? 'module' : 'commonjs';
 }
 

@@ -19,7 +19,7 @@ export type Inspect = (specifier: string, importer: string) => Target;
 export function withoutTypeImports(code: string, text: ModuleText, path: string, inspect: Inspect): string {
   const { declarations, names } = text;
   // The bindings of `export { … }` lists that have no `from`.
-  const listed = declarations.flatMap(({ specifier, bindings }) => (specifier === null ? bindings : []));
+  const localExports = declarations.flatMap(({ specifier, bindings }) => (specifier === null ? bindings : []));
   const values = new Set(names);
   const removed: Span[] = [];
   for (const declaration of declarations) {
@@ -31,21 +31,21 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     // A binding is needed if the code uses it, or if it is a value that this module exports again.
     const unneeded = bindings.filter((binding) => {
       if (kind === 'import' && names.has(binding.alias)) return false;
-      const isExported = kind === 'export' || listed.some(({ name }) => name === binding.alias);
+      const isExported = kind === 'export' || localExports.some(({ name }) => name === binding.alias);
       return !isExported || isType(binding);
     });
     if (kind === 'import') for (const binding of bindings) if (!unneeded.includes(binding)) values.add(binding.alias);
     if (unneeded.length === 0) continue;
-    const isWhole = unneeded.length === bindings.length;
+    const allUnneeded = unneeded.length === bindings.length;
     // If no binding is needed, the whole declaration is removed when the module is missing or one of the bindings is a type. If
     // they are all values, the declaration stays, so that the module is still evaluated, as in Node.
-    if (isWhole && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
+    if (allUnneeded && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
     // Otherwise remove single bindings: those in braces, and those that are types.
-    else if (!isWhole || target().kind === 'other')
+    else if (!allUnneeded || target().kind === 'other')
       removed.push(...unneeded.filter((one) => code.slice(declaration.start, one.start).includes('{') || isType(one)));
   }
   // A name in a local export list that is not a value must be a type.
-  removed.push(...listed.filter(({ name }) => !values.has(name)));
+  removed.push(...localExports.filter(({ name }) => !values.has(name)));
   return removed.reduce(blank, code);
 }
 

@@ -19,7 +19,7 @@ import { sampleInputs } from '../sample-inputs.ts';
 import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
 
 /** The number of sample inputs to generate if no file is given. They are reused in a cycle. */
-const GENERATED = 1_000;
+const GENERATED_INPUT_COUNT = 1_000;
 const DRAIN_MS = 2_000;
 
 // Send errors are ignored: the `disconnect` handler exits.
@@ -39,7 +39,7 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   const samples = await sampleInputs(definition, {
     command: 'soak',
     path: input,
-    count: GENERATED,
+    count: GENERATED_INPUT_COUNT,
     fill: (data) => fillInputNumber(data, 1),
   });
   if (!samples.ok) return samples;

@@ -91,11 +91,11 @@ export class InputTracker {
     if (message.is === 'committed') this.#recordCompletion(message.agent, message.id);
     if (message.is !== 'accepted' && message.is !== 'refused' && message.is !== 'ended') return null;
     const { input } = message;
-    const [open, first] = [this.#open.get(input), this.#repeats.get(input)];
+    const [open, originalId] = [this.#open.get(input), this.#repeats.get(input)];
     // This is the reply to a repeated input. A different message id means that the fleet accepted the input twice.
-    if (message.is !== 'ended' && first !== undefined) {
+    if (message.is !== 'ended' && originalId !== undefined) {
       this.#repeats.delete(input);
-      if (message.is === 'accepted' && message.id !== first && this.#recent.delete(input)) this.counts.doubled += 1;
+      if (message.is === 'accepted' && message.id !== originalId && this.#recent.delete(input)) this.counts.doubled += 1;
       return null;
     }
     if (open === undefined) return null;

@@ -66,7 +66,7 @@ class Soak {
   readonly #tracker = new InputTracker();
   readonly #samples: Sample[] = [];
   #process!: FleetProcess;
-  #last: Reading | null = null;
+  #lastReading: Reading | null = null;
   #kills = 0;
   #began = 0;
 
@@ -105,7 +105,7 @@ class Soak {
       inputs: { ...tracker.counts, open: tracker.open },
       forgottenCompletions: tracker.forgotten,
       firstRefusal: tracker.firstRefusal,
-      last: this.#last,
+      last: this.#lastReading,
       samples: this.#samples,
       stopped,
     };
@@ -161,9 +161,9 @@ class Soak {
 
   async #measure(): Promise<Reading> {
     const reported = new Map(this.#tracker.committed);
-    this.#last = await this.#process.measure();
-    this.#tracker.reconcile(reported, this.#last);
-    return this.#last;
+    this.#lastReading = await this.#process.measure();
+    this.#tracker.reconcile(reported, this.#lastReading);
+    return this.#lastReading;
   }
 
   async #sample(): Promise<void> {
@@ -193,13 +193,13 @@ class Soak {
     const tracker = this.#tracker;
     const began = performance.now();
     if (!tracker.isRepeating) for (const request of tracker.repeats()) this.#process.send(request);
-    for (let [open, changed] = [tracker.open, began]; ; await sleep(SETTLE.pollMs)) {
+    for (let [open, lastProgressAt] = [tracker.open, began]; ; await sleep(SETTLE.pollMs)) {
       const { queued, running } = await this.#measure();
       const now = performance.now();
-      if (open !== tracker.open || running > 0) [open, changed] = [tracker.open, now];
+      if (open !== tracker.open || running > 0) [open, lastProgressAt] = [tracker.open, now];
       const isDone = open + queued + running === 0 && !tracker.isRepeating;
       const limitMs = this.#options.signal?.aborted === true ? SETTLE.idleMs : SETTLE.maxMs;
-      if (isDone || now - changed > SETTLE.idleMs || now - began > limitMs) return;
+      if (isDone || now - lastProgressAt > SETTLE.idleMs || now - began > limitMs) return;
     }
   }
 }

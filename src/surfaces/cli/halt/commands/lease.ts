@@ -54,8 +54,8 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   }
   if (action === 'end') {
     if (!isFollowing(home)) throw usageError('this machine does not follow another one');
-    const loosens = ['this machine will ignore the halts of the other machine and run without its lease'];
-    const refused = await confirmRelaxation(flags, surface, loosens);
+    const consequences = ['this machine will ignore the halts of the other machine and run without its lease'];
+    const refused = await confirmRelaxation(flags, surface, consequences);
     if (refused !== null) throw new ProblemError(refused);
     // `over` is true once following has ended. It is false while other operators still have to confirm.
     const { refusal, over } = endFollowing(home, operatorKeyPath(flags, surface));
@@ -74,13 +74,13 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   }
   const clockBoundMs = flags.number('clock-bound') ?? Infinity;
   const leases = nats === null ? null : await connectNatsLeases(home, nats, 'follow', surface);
-  const place = leases ?? resolveLeaseSource(source, surface);
+  const leaseSource = leases ?? resolveLeaseSource(source, surface);
   const stop = new AbortController();
-  const forget = surface.onSignal(() => stop.abort());
+  const stopListeningForSignals = surface.onSignal(() => stop.abort());
   try {
     await followHalts({
       home,
-      place,
+      place: leaseSource,
       clockBoundMs,
       signal: stop.signal,
       onChange(why) {
@@ -94,7 +94,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   } finally {
     await leases?.close();
   }
-  forget();
+  stopListeningForSignals();
   return 0;
 }
 

@@ -91,7 +91,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return askMesh({ verb: action }, flags, surface);
     case 'conflicts': {
       const [type, hours, before] = [flags.text('type'), flags.number('hours'), flags.text('before')];
-      const asked = {
+      const filters = {
         ...(first === undefined
           ? {}
           : { target: /^\d+$/.test(first) ? `agent/${first}` : (normalizeMeshTarget(first) ?? 'mesh') }),
@@ -99,7 +99,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
         ...(hours === null ? {} : { hours }),
         ...(before === null ? {} : { before }),
       };
-      return askMesh({ verb: 'conflicts', open: flags.on('open'), ...asked }, flags, surface);
+      return askMesh({ verb: 'conflicts', open: flags.on('open'), ...filters }, flags, surface);
     }
     case 'resolve':
       if (words.length < 2)
@@ -221,7 +221,7 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
  */
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const place = findProjectRoot(surface.cwd);
+  const projectRoot = findProjectRoot(surface.cwd);
   const [agents, hosts, port] = [flags.number('agents') ?? 30_000, flags.number('hosts') ?? 2, flags.number('listen')];
   const work = flags.text('work') ?? 'none';
   const programs = unwrap(
@@ -240,11 +240,11 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     details: [],
     next: 'skein status mesh',
   } as const;
-  if (meshIsLive(place)) throw new ProblemError(alreadyRunning);
-  let end = (): void => {};
-  const ended = new Promise<void>((resolve) => (end = resolve));
-  const server = await serveMesh(place, () => end()).catch((error: unknown) => {
-    if (meshIsLive(place)) return null; // another mesh started at the same time
+  if (meshIsLive(projectRoot)) throw new ProblemError(alreadyRunning);
+  let requestStop = (): void => {};
+  const stopRequested = new Promise<void>((resolve) => (requestStop = resolve));
+  const server = await serveMesh(projectRoot, () => requestStop()).catch((error: unknown) => {
+    if (meshIsLive(projectRoot)) return null; // another mesh started at the same time
     throw error;
   });
   if (server === null) throw new ProblemError(alreadyRunning);
@@ -253,11 +253,11 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     surface.stderr.write(
       `${style.paint('dim', `starting ${agents} agents in ${hosts} host threads and measuring the path to each`)}\n`,
     );
-    const live = await openMesh({
+    const mesh = await openMesh({
       agents,
       hosts,
       work: /[./\\]/.test(work) ? path(surface.cwd, work) : work,
-      home: join(place, '.skein'),
+      home: join(projectRoot, '.skein'),
       programs,
       limits: { agentsMax: agentsMax.value, costMax: costMax.value, allowances },
       place: surface.cwd,
@@ -265,24 +265,33 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     });
     let address: string | null = null;
     try {
-      if (port !== null) address = await live.listen(port);
+      if (port !== null) address = await mesh.listen(port);
     } catch (error) {
-      await live.close();
+      await mesh.close();
       throw failure('missing', (error as Error).message, 'skein mesh up --listen 0');
     }
-    server.up(live);
-    const stopListening = surface.onSignal(() => end());
-    const { synthetic } = live;
-    const document = { schema: 'skein.mesh-up.v1', agents: live.size, synthetic, hosts, work, pid: process.pid, place, address };
+    server.up(mesh);
+    const stopListening = surface.onSignal(() => requestStop());
+    const { synthetic } = mesh;
+    const document = {
+      schema: 'skein.mesh-up.v1',
+      agents: mesh.size,
+      synthetic,
+      hosts,
+      work,
+      pid: process.pid,
+      place: projectRoot,
+      address,
+    };
     emit(surface, json, document, (outputStyle) => [
-      `${outputStyle.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${outputStyle.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
+      `${outputStyle.paint('strong', `${mesh.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${outputStyle.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
       ...(address === null ? [] : [outputStyle.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
     ]);
     // On a terminal, show the same live view as `skein top`.
-    if (!json) void watchMesh(surface, ended);
-    await ended;
+    if (!json) void watchMesh(surface, stopRequested);
+    await stopRequested;
     stopListening();
-    await live.close();
+    await mesh.close();
     return 0;
   } finally {
     await server.close();

@@ -18,13 +18,13 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   const json = wantsJson(surface, flags.on('json'));
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
-  const fleet = opened.value;
+  const runs = opened.value;
   // Use only the built-in defaults: the empty objects stand for the environment and for an existing skein.yaml.
   const settings = unwrap(resolveSettings(flags, {}, {}));
   const request = unwrap(buildRunRequest(surface.cwd, flags, {}, {}, settings));
-  const prepared = unwrap(await fleet.prepare(request));
+  const prepared = unwrap(await runs.prepare(request));
   const text = skeinYaml(prepared);
-  const path = join(fleet.repository, 'skein.yaml');
+  const path = join(runs.repository, 'skein.yaml');
 
   if (flags.on('print')) {
     // Print the YAML even when piped, for `skein init --print > file`. `--json` prints the document.

@@ -13,8 +13,8 @@ import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, table } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const fleet = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(fleet, flags.words[0]));
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(runs, flags.words[0]));
   const [dryRun, expectedPlan, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
   const {
     branch,
@@ -26,8 +26,8 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     notes = [],
     plan,
   } = unwrap(
-    await fleet.land(run, flags.words.slice(1), {
-      ...(await conflictResolutionOptions(flags, surface, fleet.repository)),
+    await runs.land(run, flags.words.slice(1), {
+      ...(await conflictResolutionOptions(flags, surface, runs.repository)),
       hooks: !flags.on('no-verify'),
       ...(dryRun ? { dryRun } : {}),
       ...(expectedPlan === null ? {} : { plan: expectedPlan }),
@@ -35,7 +35,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     }),
   );
   // When the whole run is landed, count the tasks that the user gave (`given`) and that are not part of it.
-  const read = flags.words.length > 1 ? null : await fleet.read(run);
+  const read = flags.words.length > 1 ? null : await runs.read(run);
   const unfinished =
     read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {

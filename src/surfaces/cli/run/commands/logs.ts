@@ -74,10 +74,10 @@ async function printRun({ repository }: Fleet, selected: Selection, flags: Parse
 }
 
 /** Resolves `[run] [task]`. A single argument names a run if that run exists, and otherwise a task of the newest run. */
-export async function selectRunAndTask(fleet: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
+export async function selectRunAndTask(runs: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
   const read = async (word: string | undefined): Promise<Outcome<RunReading>> => {
-    const run = await chosenRun(fleet, word);
-    return run.ok ? fleet.read(run.value) : run;
+    const run = await chosenRun(runs, word);
+    return run.ok ? runs.read(run.value) : run;
   };
   if (first === undefined || second !== undefined) return withTask(await read(first), second ?? null);
   if (!runNumber(first).ok) return withTask(await read(undefined), first);
@@ -108,24 +108,24 @@ async function* attemptsSoFar(
   transcripts: RunTranscripts,
 ): AsyncGenerator<Attempt> {
   const { view, state } = reading;
-  const rebuild = storedOutput(repository, view);
+  const rebuildTranscript = storedOutput(repository, view);
   for (const task of view.tasks.filter(({ spec }) => wanted === null || spec.id === wanted))
     for (const attempt of task.attempts) {
       const { fence, agent } = attempt;
       const key = { task: task.spec.id, fence };
       const isRunning = attempt.outcome === 'running' && state === 'live';
       const outcome = attempt.outcome === 'running' && !isRunning ? 'interrupted' : attempt.outcome;
-      const own = transcripts.read(key, agent);
-      if (own !== null && own.events.length > 0) {
-        const isIncomplete = !isRunning && own.events.at(-1)?.type !== 'end';
+      const transcript = transcripts.read(key, agent);
+      if (transcript !== null && transcript.events.length > 0) {
+        const isIncomplete = !isRunning && transcript.events.at(-1)?.type !== 'end';
         yield {
-          ...own,
+          ...transcript,
           outcome,
           note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null,
         };
       } else if (isRunning) yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
       // oxlint-disable-next-line no-await-in-loop -- one attempt in memory at a time
-      else yield { ...key, role: 'agent', agent, outcome, ...(await rebuild(task, attempt)) };
+      else yield { ...key, role: 'agent', agent, outcome, ...(await rebuildTranscript(task, attempt)) };
       const review = transcripts.read({ ...key, role: 'reviewer' }, view.run.spec.reviewer?.name ?? '');
       if (review !== null) yield { ...review, outcome, note: null };
     }
@@ -164,11 +164,11 @@ function documentPrinter({ stdout }: Surface, run: string, task: string | null):
 function linePrinter(surface: Surface, run: string): Printer {
   return {
     attempt: ({ task, fence, role, agent, events, note }) => {
-      const noted =
+      const eventsWithNote =
         note === null ? events : [...events, { at: events.at(-1)?.at ?? surface.now(), type: 'truncated' as const, text: note }];
       const line = (event: TranscriptEvent): string =>
         `${JSON.stringify({ schema: 'skein.log-event.v1', run, task, fence, role, agent, ...withIsoTime(event) })}\n`;
-      surface.stdout.write(noted.map(line).join(''));
+      surface.stdout.write(eventsWithNote.map(line).join(''));
     },
     end: () => {},
   };
@@ -176,30 +176,30 @@ function linePrinter(surface: Surface, run: string): Printer {
 
 /** For a terminal: writes a heading whenever the attempt changes, and times relative to the attempt's first event. */
 function textPrinter(surface: Surface, { reading, task: wanted }: Selection, full: boolean): Printer {
-  const began = new Map<string, number>();
-  let current = '';
+  const startTimes = new Map<string, number>();
+  let currentKey = '';
   return {
     attempt: ({ task, fence, role, agent, outcome, events, note }) => {
       const style = streamStyle(surface, surface.stdout);
       const key = `${role}/${fence}/${task}`;
-      const since = began.get(key) ?? events[0]?.at;
-      if (since !== undefined) began.set(key, since);
+      const since = startTimes.get(key) ?? events[0]?.at;
+      if (since !== undefined) startTimes.set(key, since);
       const about = [
         role === 'reviewer' ? `reviewer ${agent}` : agent,
         role === 'reviewer' ? '' : outcomeText(outcome ?? ''),
       ].join('  ');
       const heading = `${style.paint('strong', `${clean(task)}#${fence}`)}  ${style.paint('dim', clean(about).trimEnd())}`;
       const lines = [
-        ...(key === current ? [] : current === '' ? [heading] : ['', heading]),
+        ...(key === currentKey ? [] : currentKey === '' ? [heading] : ['', heading]),
         ...events.flatMap((event) => eventLines(event, since!, full, style)),
         ...(note === null ? [] : [style.paint('dim', `  ${clean(note)}`)]),
       ];
-      current = key;
+      currentKey = key;
       surface.stdout.write(lines.map((line) => `${line}\n`).join(''));
     },
     end: () => {
       const where = `${wanted === null ? '' : `task ${clean(wanted)} of `}run ${reading.view.run.spec.run}`;
-      if (current === '') surface.stdout.write(`No agent has worked on ${where}.\n`);
+      if (currentKey === '') surface.stdout.write(`No agent has worked on ${where}.\n`);
     },
   };
 }

@@ -18,26 +18,28 @@ import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '.
 export async function resumeCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   if (flags.words[0]?.startsWith('halt/') === true) return resumeHalt(flags.words[0], flags, surface);
   const json = wantsJson(surface, flags.on('json'));
-  const fleet = unwrap(await openState(flags, surface, { isForRun: flags.words.length === 0 }));
+  const runs = unwrap(await openState(flags, surface, { isForRun: flags.words.length === 0 }));
   if (flags.text('reason') !== null) {
     const misplaced = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
     throw new ProblemError(misplaced.problem);
   }
   // The limits in skein.yaml applied to the first session, so only flags and variables change them now. The daily budget is read
   // again, because it covers all runs.
-  const file = unwrap(await skeinFile(fleet.repository));
-  const day = file.limits?.['cost-day'];
-  const settings = unwrap(resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }));
-  const run = await chosenRun(fleet, flags.words[0]);
+  const file = unwrap(await skeinFile(runs.repository));
+  const dailyBudget = file.limits?.['cost-day'];
+  const settings = unwrap(
+    resolveSettings(flags, surface.env, dailyBudget === undefined ? {} : { limits: { 'cost-day': dailyBudget } }),
+  );
+  const run = await chosenRun(runs, flags.words[0]);
   if (!run.ok) {
     // If there is no such run, the user probably wants to lift a halt, so list the halts.
-    const halts = await fleet.halts();
+    const halts = await runs.halts();
     const rows = halts.ok ? halts.value : [];
     const next = rows.map(liftCommand).find((command) => command !== '') ?? run.problem.next;
     throw new ProblemError({ ...run.problem, details: rows.map(formatHalt), next });
   }
   if (flags.all('limit').length > 0) {
-    const read = await fleet.read(run.value);
+    const read = await runs.read(run.value);
     unwrap(
       read.ok
         ? checkLimitTargets(
@@ -48,7 +50,7 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
     );
   }
   const { agentsMax, attemptsMax, wallTimeMs, costMax, costDayMax, allowances, failOnOpen } = settings;
-  const changed = {
+  const newLimits = {
     agentsMax: agentsMax.value,
     attemptsMax: attemptsMax.value,
     wallTimeMs: wallTimeMs.value,
@@ -56,18 +58,21 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
     costDayMax: costDayMax.value,
     allowances,
   };
-  const raised = await fleet.raised(run.value, changed);
-  if (raised.ok && raised.value.length > 0) {
-    const changes = [`this raises limits of run ${run.value}:`, ...raised.value.map((each) => `  ${formatRaisedLimit(each)}`)];
+  const raisedLimits = await runs.raised(run.value, newLimits);
+  if (raisedLimits.ok && raisedLimits.value.length > 0) {
+    const changes = [
+      `this raises limits of run ${run.value}:`,
+      ...raisedLimits.value.map((each) => `  ${formatRaisedLimit(each)}`),
+    ];
     const refused = await confirmRelaxation(flags, surface, changes);
     if (refused !== null) throw new ProblemError(refused);
   }
   const live = unwrap(
-    await fleet.resume(run.value, changed, {
+    await runs.resume(run.value, newLimits, {
       listen: flags.number('listen'),
       key: operatorKeyPath(flags, surface),
       machines: flags.all('on'),
     }),
   );
-  return superviseRun(live, createRunDisplay(surface), surface, { fleet, json, failOnOpen, agentsFound: [], notes: [] });
+  return superviseRun(live, createRunDisplay(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes: [] });
 }

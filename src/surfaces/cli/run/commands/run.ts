@@ -17,11 +17,11 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const missingAgent = missingAgentProblem(prepared, flags);
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
-  const watch = createRunDisplay(surface);
-  watch.plan(prepared);
+  const display = createRunDisplay(surface);
+  display.plan(prepared);
   const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen') }));
   const { agentsFound, notes } = prepared;
-  return superviseRun(live, watch, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
+  return superviseRun(live, display, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }
 
 /**

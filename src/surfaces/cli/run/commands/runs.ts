@@ -27,18 +27,18 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
     );
     throw new ProblemError(unknownAction.problem);
   }
-  const fleet = unwrap(await surface.openFleet(surface.cwd));
-  if (action === 'list') return list(fleet, json, surface);
-  if (action === 'prune') return prune(fleet, flags, json, surface);
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  if (action === 'list') return list(runs, json, surface);
+  if (action === 'prune') return prune(runs, flags, json, surface);
   if (action === 'drop' && flags.words[1] === undefined)
     throw failure('usage', 'skein runs drop needs the number of the run to remove', 'skein runs drop 12');
-  const run = unwrap(await chosenRun(fleet, flags.words[1]));
+  const run = unwrap(await chosenRun(runs, flags.words[1]));
   if (action === 'drop') {
-    const dropped = unwrap(await fleet.drop(run, { force: flags.on('force') }));
+    const dropped = unwrap(await runs.drop(run, { force: flags.on('force') }));
     const document = { schema: 'skein.removed.v1', removed: [run], dryRun: false };
     return { document, text: () => [`run ${run} removed, ${bytes(dropped.freedBytes)} freed`] };
   }
-  const { summary } = unwrap(await readRun(fleet, run, surface));
+  const { summary } = unwrap(await readRun(runs, run, surface));
   if (action === 'show') emit(surface, json, summary, (style) => runReportLines(summary, style));
   else {
     const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
@@ -49,8 +49,8 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   return 0;
 }
 
-async function list(fleet: Fleet, json: boolean, surface: Surface): Promise<ExitCode> {
-  const rows = await fleet.list();
+async function list(runs: Fleet, json: boolean, surface: Surface): Promise<ExitCode> {
+  const rows = await runs.list();
   emit(surface, json, runsDocument(rows), (style) =>
     rows.length === 0 ? ['no runs yet; start one with skein run'] : listText(rows, style),
   );
@@ -75,10 +75,10 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
   return interrupted.length === 0 ? lines : [...lines, '', ...interrupted];
 }
 
-async function prune(fleet: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
+async function prune(runs: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
   const [keep, days] = [flags.number('keep') ?? KEEP_RUNS, flags.number('days') ?? KEEP_DAYS];
   const dryRun = flags.on('dry-run');
-  const removed = await fleet.prune({ keep, days, dryRun });
+  const removed = await runs.prune({ keep, days, dryRun });
   const outcome = dryRun ? 'would be removed' : 'removed';
   const text =
     removed.length === 0

@@ -32,7 +32,7 @@ import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { titleBeside } from '../../../shared/titles.ts';
 
 /** The name of the symbol to show for each task state. */
-const MARKS = {
+const STATE_SYMBOLS = {
   waiting: 'waiting',
   ready: 'waiting',
   preparing: 'working',
@@ -112,8 +112,8 @@ export function statusText(
   if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(continueCommands(summary), style));
   const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task): Cell[] => [
     {
-      text: symbol(style, MARKS[task.state]),
-      tone: MARKS[task.state] === 'conflict' ? 'conflict' : MARKS[task.state] === 'open' ? 'alarm' : 'dim',
+      text: symbol(style, STATE_SYMBOLS[task.state]),
+      tone: STATE_SYMBOLS[task.state] === 'conflict' ? 'conflict' : STATE_SYMBOLS[task.state] === 'open' ? 'alarm' : 'dim',
     },
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },

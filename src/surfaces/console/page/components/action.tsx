@@ -68,15 +68,15 @@ export interface ActionState {
 export function useAction(): ActionState {
   const [state, setState] = useState<Omit<ActionState, 'start'>>({ isPending: false, problem: null });
   // Mutable copies of the state, which `start` can read at once and after the component has been unmounted.
-  const now = useRef({ isPending: false, isShown: true }).current;
-  useLayoutEffect(() => () => void (now.isShown = false), []);
+  const live = useRef({ isPending: false, isShown: true }).current;
+  useLayoutEffect(() => () => void (live.isShown = false), []);
   const start = async (work: () => Promise<unknown>): Promise<void> => {
-    if (now.isPending) return;
-    now.isPending = true;
+    if (live.isPending) return;
+    live.isPending = true;
     setState({ isPending: true, problem: null });
     const problem = await work().then(() => null, toProblem);
-    now.isPending = false;
-    if (now.isShown) setState({ isPending: false, problem });
+    live.isPending = false;
+    if (live.isShown) setState({ isPending: false, problem });
     else if (problem !== null) toast(problem.detail, 'bad');
     refreshAll();
   };
@@ -92,8 +92,8 @@ function Confirm<T>({ action }: { readonly action: ActionProps<T> }): View {
   const { title, body, comment } = action.confirm!;
   const { isPending, problem, start } = useAction();
   // `overlay` holds the page's one open dialog. Close it only if it is still this dialog.
-  const mine = useRef(overlay.value).current;
-  const close = (): void => overlay.set(overlay.value === mine ? null : overlay.value);
+  const thisDialog = useRef(overlay.value).current;
+  const close = (): void => overlay.set(overlay.value === thisDialog ? null : overlay.value);
   const submit = (event: Event): void => {
     event.preventDefault();
     const fields = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>;

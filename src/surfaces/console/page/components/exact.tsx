@@ -9,19 +9,19 @@ import './values.css';
 /**
  * Matches a sequence of invisible characters. Because of the capture group, `split` returns those sequences at the odd indexes.
  */
-const RUNS = new RegExp(`((?:${INVISIBLE.source}){1,1000})`, 'u');
+const INVISIBLE_SEQUENCE = new RegExp(`((?:${INVISIBLE.source}){1,1000})`, 'u');
 /**
  * Unicode's invisible tag characters mirror ASCII at this offset. Language models read them as text, so they can hide
  * instructions.
  */
-const TAGS = 0xe0000;
+const TAG_OFFSET = 0xe0000;
 
 export function Exact({ text }: { readonly text: string }): View {
   return <>{markInvisible(text)}</>;
 }
 
 export function markInvisible(text: string): Content {
-  const parts = text.split(RUNS);
+  const parts = text.split(INVISIBLE_SEQUENCE);
   return parts.length === 1
     ? text
     : parts.map((part, i) => (i % 2 === 0 ? part : <mark class="invisible">{nameCharacters(part)}</mark>));
@@ -45,7 +45,7 @@ function nameCharacters(run: string): string {
   if (run === '\r') return 'CR';
   const name = (part: string): string => {
     const codes = Array.from(part, (char) => char.codePointAt(0)!);
-    if (codes.length > 1) return `hidden text “${String.fromCodePoint(...codes.map((code) => code - TAGS))}”`;
+    if (codes.length > 1) return `hidden text “${String.fromCodePoint(...codes.map((code) => code - TAG_OFFSET))}”`;
     return `U+${codes[0]!.toString(16).toUpperCase().padStart(4, '0')}`;
   };
   return run

@@ -46,10 +46,12 @@ export interface GraphLayout extends Size {
 export function layOut(edges: readonly Link[], node: Size, isDense: boolean): GraphLayout {
   const cells = assignGridCells(edges);
   const spans = edges.reduce((sum, { from, to }) => sum + Math.abs(cells.get(to)!.x - cells.get(from)!.x), 0);
-  return isDense || spans === 0 || spans > DAGRE_SPANS_MAX ? inGrid(edges, cells, node, isDense) : withDagre(edges, node);
+  return isDense || spans === 0 || spans > DAGRE_SPANS_MAX
+    ? layOutInGrid(edges, cells, node, isDense)
+    : layOutWithDagre(edges, node);
 }
 
-function withDagre(edges: readonly Link[], node: Size): GraphLayout {
+function layOutWithDagre(edges: readonly Link[], node: Size): GraphLayout {
   const graph = new Graph({ multigraph: true });
   graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 8, ranksep: 64, marginx: MARGIN, marginy: MARGIN });
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
@@ -69,7 +71,7 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
     columns.set(x, Math.max(width, columns.get(x) ?? 0));
   const routes = edges.map((edge, i): Route => {
     const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
-    if (from === to) return loop(from, node);
+    if (from === to) return selfLoop(from, node);
     const { points, ...label } = graph.edge(dagreName(edge.from), dagreName(edge.to), `e${i}`) as Point & { points: Point[] };
     const direction = Math.sign(to.x - from.x);
     // Replace each of Dagre's bend points by two, at the sides of its column, so that the edge crosses that column horizontally.
@@ -88,17 +90,17 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
   // Dagre's size leaves out the edges that pass above or below all nodes.
   const heights = routes.flatMap(({ points }) => points.map(({ y }) => y));
   const shift = Math.max(0, MARGIN - Math.min(...heights));
-  const moved = ({ x, y }: Point): Point => ({ x, y: y + shift });
+  const shiftDown = ({ x, y }: Point): Point => ({ x, y: y + shift });
   return {
     width,
     height: Math.max(height, Math.max(...heights) + MARGIN) + shift,
-    centres: new Map(Array.from(centres, ([id, centre]) => [id, moved(centre)])),
-    routes: routes.map(({ points, label, isBack }) => ({ points: points.map(moved), label: moved(label!), isBack })),
+    centres: new Map(Array.from(centres, ([id, centre]) => [id, shiftDown(centre)])),
+    routes: routes.map(({ points, label, isBack }) => ({ points: points.map(shiftDown), label: shiftDown(label!), isBack })),
   };
 }
 
 /** The plain grid layout. An edge that spans several columns runs in the gap between two rows. */
-function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node: Size, isDense: boolean): GraphLayout {
+function layOutInGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node: Size, isDense: boolean): GraphLayout {
   const gap = isDense ? { x: 26, y: 4 } : { x: 56, y: 16 };
   const cellCentre = ({ x, y }: Point): Point => ({
     x: MARGIN + node.width / 2 + x * (node.width + gap.x),
@@ -107,7 +109,7 @@ function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node:
   const centres = new Map(Array.from(cells, ([id, cell]) => [id, cellCentre(cell)]));
   const routes = edges.map((edge): Route => {
     const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
-    if (from === to) return loop(from, node);
+    if (from === to) return selfLoop(from, node);
     const [reach, y] = [Math.sign(to.x - from.x) * (node.width / 2 + gap.x), to.y + (node.height + gap.y) / 2];
     // Both nodes are in the same column, so the edge leaves and returns on their right side.
     if (reach === 0)
@@ -147,7 +149,7 @@ function connect(from: Point, between: readonly Point[], to: Point, { width, hei
 }
 
 /** Routes an edge from a node to itself, over the top of the node. */
-function loop({ x, y }: Point, { width, height }: Size): Route {
+function selfLoop({ x, y }: Point, { width, height }: Size): Route {
   const [right, left, top] = [x + width / 2, x - width / 2, y - height / 2];
   const [high, low] = [top - LOOP_PX / 2, top + 6];
   const corners = [

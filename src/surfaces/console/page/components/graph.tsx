@@ -38,31 +38,31 @@ export interface GraphProps {
 export function Graph({ label, nodes, edges: given, current, width: namedWidth = 168 }: GraphProps): View {
   const known = new Set(nodes.map(({ id }) => id));
   const edges = given.filter(({ from, to }) => known.has(from) && known.has(to));
-  const isNamed = nodes.length <= NAMED_MAX;
+  const showsLabels = nodes.length <= NAMED_MAX;
   const lines = nodes.reduce((most, node) => Math.max(most, node.lines?.length ?? 0), 0);
-  const [width, height] = isNamed ? [namedWidth, 34 + 17 * lines] : [14, 14];
+  const [width, height] = showsLabels ? [namedWidth, 34 + 17 * lines] : [14, 14];
   // The layout is computed again only if the node size or the edges change.
-  const shape = JSON.stringify([width, height, edges.map((edge) => [edge.from, edge.to, edge.label])]);
-  const { centres, routes, ...size } = useMemo(() => layOut(edges, { width, height }, !isNamed), [shape]);
-  const line = ([i, edge]: readonly [number, GraphEdge]): View => {
+  const layoutKey = JSON.stringify([width, height, edges.map((edge) => [edge.from, edge.to, edge.label])]);
+  const { centres, routes, ...size } = useMemo(() => layOut(edges, { width, height }, !showsLabels), [layoutKey]);
+  const renderEdge = ([i, edge]: readonly [number, GraphEdge]): View => {
     const { points, isBack } = routes[i]!;
     const arrow = points.at(-1)!.x < points.at(-2)!.x ? 'm5-4l-5 4 5 4' : 'm-5-4l5 4-5 4';
     return (
       <path
         class={edge.strong === true ? 'strong' : ''}
         stroke-dasharray={isBack ? '4 3' : undefined}
-        d={curveThrough(points) + (isNamed ? arrow : '')}
+        d={curveThrough(points) + (showsLabels ? arrow : '')}
       />
     );
   };
-  const caption = ([i, edge]: readonly [number, GraphEdge]): Content =>
+  const renderEdgeLabel = ([i, edge]: readonly [number, GraphEdge]): Content =>
     edge.label &&
     routes[i]!.label && (
       <text {...routes[i]!.label} dy="4" text-anchor="middle">
         {edge.label}
       </text>
     );
-  const box = (node: GraphNode): View => {
+  const renderNode = (node: GraphNode): View => {
     const centre = centres.get(node.id);
     const corner = centre && { left: `${centre.x - width / 2}px`, top: `${centre.y - height / 2}px` };
     const Tag = node.href === undefined ? 'div' : 'a';
@@ -75,24 +75,24 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
         aria-current={node.id === current}
         style={{ ...corner, width: `${width}px`, height: `${height}px` }}
       >
-        {isNamed && <b>{node.label}</b>}
-        {isNamed && node.lines?.map((text) => <span>{text}</span>)}
+        {showsLabels && <b>{node.label}</b>}
+        {showsLabels && node.lines?.map((text) => <span>{text}</span>)}
       </Tag>
     );
   };
   const drawn = [...edges.entries()].filter(([i, edge]) => i < EDGES_MAX || edge.strong === true);
   return (
-    <div class={`graph ${isNamed ? '' : 'dense'}`} role="group" aria-label={label} tabindex={0}>
+    <div class={`graph ${showsLabels ? '' : 'dense'}`} role="group" aria-label={label} tabindex={0}>
       {edges.length > 0 && (
         <div class="graph-linked" style={{ width: `${size.width}px`, height: `${size.height}px` }}>
           <svg {...size} aria-hidden="true">
-            {drawn.map(line)}
-            {isNamed && drawn.map(caption)}
+            {drawn.map(renderEdge)}
+            {showsLabels && drawn.map(renderEdgeLabel)}
           </svg>
-          {nodes.filter(({ id }) => centres.has(id)).map(box)}
+          {nodes.filter(({ id }) => centres.has(id)).map(renderNode)}
         </div>
       )}
-      <div class="graph-loose">{nodes.filter(({ id }) => !centres.has(id)).map(box)}</div>
+      <div class="graph-loose">{nodes.filter(({ id }) => !centres.has(id)).map(renderNode)}</div>
       {drawn.length < edges.length && (
         <p class="dim">
           {formatInteger(drawn.length)} of {formatInteger(edges.length)} edges are drawn.

@@ -37,23 +37,23 @@ export interface TableProps<T> {
 
 export function Table<T>(props: TableProps<T>): View {
   const { paged, rows = [], empty } = props;
-  const [wanted, setPage] = useState(0);
+  const [requestedPage, setPage] = useState(0);
   if (paged !== undefined)
     return (
       <>
         <Load of={paged} empty={empty}>
-          {() => grid(props, paged.data!.items)}
+          {() => renderTable(props, paged.data!.items)}
         </Load>
         <Pager of={paged} />
       </>
     );
   if (rows.length === 0 && empty !== undefined) return <>{empty}</>;
-  const page = Math.max(0, Math.min(wanted, Math.ceil(rows.length / ROWS_PER_PAGE) - 1));
+  const page = Math.max(0, Math.min(requestedPage, Math.ceil(rows.length / ROWS_PER_PAGE) - 1));
   const [from, to] = [page * ROWS_PER_PAGE, Math.min(rows.length, (page + 1) * ROWS_PER_PAGE)];
   const pages = { previous: page > 0 ? () => setPage(page - 1) : null, next: to < rows.length ? () => setPage(page + 1) : null };
   return (
     <>
-      {grid(props, rows.slice(from, to))}
+      {renderTable(props, rows.slice(from, to))}
       <Pager of={{ ...pages, knowsPrevious: true }}>
         {formatInteger(from + 1)}–{formatInteger(to)} of {formatInteger(rows.length)}
       </Pager>
@@ -81,7 +81,7 @@ export function Pager(props: {
   );
 }
 
-function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, rows: readonly T[]): View {
+function renderTable<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, rows: readonly T[]): View {
   // A click on a row follows its link, unless the click was on a control or the user has selected text.
   const open = (event: MouseEvent, row: T): void => {
     const isControl = (event.target as Element).closest('a, button, input, select, summary, dialog') !== null;

@@ -20,8 +20,8 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
   const last = points.length - 1;
   const choose = (index: number): void => setChosen(Math.max(0, Math.min(last, index)));
   const point = points[chosen ?? -1];
-  const most = Math.max(0, ...series.flatMap(({ value }) => points.map((one) => value(one) ?? 0)));
-  const scaledHeight = (value: number): number => Math.max(2, (100 * value) / (most || 1));
+  const peak = Math.max(0, ...series.flatMap(({ value }) => points.map((one) => value(one) ?? 0)));
+  const scaledHeight = (value: number): number => Math.max(2, (100 * value) / (peak || 1));
   // Each interval is 1 unit wide, and the chart is 100 units high. A line starts with a short dash, so that an isolated value is
   // visible.
   const svgPath = (values: readonly (number | null)[]): string =>
@@ -47,7 +47,7 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
         <h2>
           <a href={href}>{title}</a>
         </h2>
-        {point === undefined ? most > 0 && `peak ${format(most)}` : formatTime(point)}
+        {point === undefined ? peak > 0 && `peak ${format(peak)}` : formatTime(point)}
       </div>
       <div class="row">
         {series.map(({ name, tone, value }) => (

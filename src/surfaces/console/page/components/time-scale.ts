@@ -34,16 +34,16 @@ export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean
     if (from > busyUntil) idle.push({ from: busyUntil, to: from });
     busyUntil = Math.max(busyUntil, to);
   }
-  const work = end - start - totalLength(idle);
-  const long = idle.filter(({ from, to }) => work > 0 && to - from > Math.max(GAP_MS_MIN, 2 * work));
+  const busyMs = end - start - totalLength(idle);
+  const long = idle.filter(({ from, to }) => busyMs > 0 && to - from > Math.max(GAP_MS_MIN, 2 * busyMs));
   const gaps = long.length > GAPS_MAX ? [] : long;
   // Map the boundaries of the periods to positions. Periods alternate between normal ones, which keep their length, and gaps. The
   // gaps together get a third of the length of the rest, which is a quarter of the axis.
-  const rest = end - start - totalLength(gaps);
-  const [times, places] = [[start, ...gaps.flatMap(({ from, to }) => [from, to]), end], [0]];
+  const unshortenedMs = end - start - totalLength(gaps);
+  const [times, positions] = [[start, ...gaps.flatMap(({ from, to }) => [from, to]), end], [0]];
   for (let i = 1; i < times.length; i++)
-    places.push(places[i - 1]! + (i % 2 === 0 ? rest / 3 / gaps.length : times[i]! - times[i - 1]!));
-  const shares = places.map((place) => place / (places.at(-1) || 1));
+    positions.push(positions[i - 1]! + (i % 2 === 0 ? unshortenedMs / 3 / gaps.length : times[i]! - times[i - 1]!));
+  const shares = positions.map((place) => place / (positions.at(-1) || 1));
   return {
     start,
     gaps,

@@ -37,30 +37,32 @@ export interface Lane {
 }
 
 export function Timeline({ label, lanes }: { readonly label: string; readonly lanes: readonly Lane[] }): View {
-  const [wanted, setShown] = useState(LANES_PER_STEP);
+  const [laneLimit, setShown] = useState(LANES_PER_STEP);
   const [folded, setFolded] = useState<readonly string[]>([]);
   const [now, [, redraw]] = [Date.now(), useState(0)];
   // While a bar has no end, the chart is redrawn every second.
-  const isOpen = lanes.some(({ bars }) => bars.some(({ to }) => to === null));
+  const hasRunningBar = lanes.some(({ bars }) => bars.some(({ to }) => to === null));
   useEffect(() => {
-    const timer = isOpen ? setInterval(() => document.hidden || redraw(Date.now()), 1000) : undefined;
+    const timer = hasRunningBar ? setInterval(() => document.hidden || redraw(Date.now()), 1000) : undefined;
     return () => clearInterval(timer);
-  }, [isOpen]);
+  }, [hasRunningBar]);
   const barEnd = ({ from, to }: Bar): number => Math.max(from, to ?? now);
   const { start, shareAt, timeAt, gaps } = timeScale(
     lanes.flatMap(({ bars }) => bars.map((bar) => ({ ...bar, to: barEnd(bar) }))),
   );
-  const placed = (from: number, to: number) => ({
+  const positionStyle = (from: number, to: number) => ({
     left: `${100 * shareAt(from)}%`,
     width: `${100 * (shareAt(to) - shareAt(from))}%`,
   });
-  const draw = (bar: Bar): View => {
+  const renderBar = (bar: Bar): View => {
     const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(barEnd(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
     const shape = bar.isAside === true ? 'aside' : bar.isWait !== true ? 'work' : bar.to === bar.from ? 'instant' : 'wait';
-    return <span class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`} title={title} style={placed(bar.from, barEnd(bar))} />;
+    return (
+      <span class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`} title={title} style={positionStyle(bar.from, barEnd(bar))} />
+    );
   };
   const laneKey = (lane: Lane): string => lane.href ?? lane.label;
-  const row = ([i, lane]: readonly [number, Lane]): View => {
+  const renderLane = ([i, lane]: readonly [number, Lane]): View => {
     const { depth = 0, kind = '', bars } = lane;
     const [key, name] = [laneKey(lane), `${kind} ${lane.label}`.trim()];
     const timed = bars.filter(({ isAside, isWait, from, to }) => isAside !== true && !(isWait === true && from === to));
@@ -77,22 +79,22 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
         </div>
         <div class="lane-track" onClick={({ currentTarget }) => currentTarget.parentElement!.querySelector('a')!.click()}>
           {gaps.map(({ from, to }) => (
-            <span class="lane-gap" style={placed(from, to)} />
+            <span class="lane-gap" style={positionStyle(from, to)} />
           ))}
-          {bars.map(draw)}
+          {bars.map(renderBar)}
         </div>
         <span class="dim">{timed.length > 0 && formatDuration(Math.max(...timed.map(barEnd)) - timed[0]!.from)}</span>
       </div>
     );
   };
   // Leave out the descendants of folded lanes, which are the deeper lanes that follow them.
-  let hiddenBelow = Infinity;
+  let foldedDepth = Infinity;
   const unfolded = [...lanes.entries()].filter(([, lane]) => {
-    if ((lane.depth ?? 0) > hiddenBelow) return false;
-    hiddenBelow = folded.includes(laneKey(lane)) ? (lane.depth ?? 0) : Infinity;
+    if ((lane.depth ?? 0) > foldedDepth) return false;
+    foldedDepth = folded.includes(laneKey(lane)) ? (lane.depth ?? 0) : Infinity;
     return true;
   });
-  const shown = Math.max(wanted, unfolded.findIndex(([, { current }]) => current) + 1);
+  const shown = Math.max(laneLimit, unfolded.findIndex(([, { current }]) => current) + 1);
   return (
     <div class="timeline" role="group" aria-label={label}>
       <div class="lane axis">
@@ -104,7 +106,7 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
         </div>
         <span />
       </div>
-      {unfolded.slice(0, shown).map(row)}
+      {unfolded.slice(0, shown).map(renderLane)}
       {unfolded.length > shown && (
         <button type="button" class="more" onClick={() => setShown(shown * 2)}>
           Show more ({formatInteger(unfolded.length - shown)} left)

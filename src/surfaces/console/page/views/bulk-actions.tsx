@@ -11,7 +11,7 @@ import { badge } from './fleets-parts.tsx';
 import type { LetterFilter, MessageFilter } from './search-filters.tsx';
 
 /** The text for each outcome that the server reports for a dead letter. It follows a count, as in "3 dropped, ...". */
-const DONE = {
+const OUTCOME_TEXTS = {
   'handed-in': 'resubmitted. One that fails again becomes a new dead letter.',
   noted: 'will be retried when their fleet or run is started again.',
   dropped: 'dropped, which the ledger records.',
@@ -29,9 +29,9 @@ export function DeadLetterActions({ action, filter, ...button }: RetryOrDropProp
   const run = async (letters: Schema<'DeadLetterAddress'>[]): Promise<Tally[]> => {
     const { settled, gone, failed } = await post(`/dead-letters/${action}`, {}, { letters });
     return [
-      ...settled.map(({ done }): Tally => ({ text: DONE[done], count: 1, tone: 'ok' })),
+      ...settled.map(({ done }): Tally => ({ text: OUTCOME_TEXTS[done], count: 1, tone: 'ok' })),
       { text: 'had already been retried, resumed by a caller, or dropped.', count: gone.length, tone: 'idle' },
-      ...failed.map(({ key, error }) => failure(isRetry ? 'retried' : 'dropped', key, error)),
+      ...failed.map(({ key, error }) => failureTally(isRetry ? 'retried' : 'dropped', key, error)),
     ];
   };
   const plan = async (): Promise<BulkPlan<Schema<'DeadLetterAddress'>>> => {
@@ -85,7 +85,7 @@ export function CancelMessages({
     return [
       { text: 'cancelled.', count: cancelled.length, tone: 'ok' },
       { text: 'had already ended.', count: gone.length, tone: 'idle' },
-      ...failed.map(({ id, error }) => failure('cancelled', id, error)),
+      ...failed.map(({ id, error }) => failureTally('cancelled', id, error)),
     ];
   };
   const plan = async (): Promise<BulkPlan<string>> => {
@@ -112,6 +112,6 @@ export function CancelMessages({
 }
 
 /** The tally of one failure. The id is removed from the error, so that failures of one kind are counted together. */
-function failure(done: string, id: string, error: string): Tally {
+function failureTally(done: string, id: string, error: string): Tally {
   return { text: `not ${done}: ${error.replaceAll(id, '…')}`, count: 1, tone: 'bad' };
 }

@@ -57,7 +57,7 @@ export function BulkAction<T>({
   return <Action {...button} role="operator" run={open} />;
 }
 
-function addUp(tallies: readonly Tally[]): Tally[] {
+function mergeTallies(tallies: readonly Tally[]): Tally[] {
   const sums = new Map<string, Tally>();
   for (const one of tallies) sums.set(one.text, { ...one, count: one.count + (sums.get(one.text)?.count ?? 0) });
   return [...sums.values()].filter(({ count }) => count > 0);
@@ -68,20 +68,20 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
   const { isPending, problem, start } = useAction();
   const [{ done, tallies }, setProgress] = useState({ done: 0, tallies: [] as readonly Tally[] });
   const control = useRef({ isStopped: false, isClosed: false }).current;
-  const left = targets.length - done;
+  const remaining = targets.length - done;
   const close = (): void => {
     Object.assign(control, { isStopped: true, isClosed: true });
     overlay.set(null);
   };
   // Runs the remaining batches until the user stops. If the dialog was closed meanwhile, it throws, so that `useAction` reports
   // the interruption in a toast.
-  const work = async (): Promise<void> => {
+  const runBatches = async (): Promise<void> => {
     let at = done;
     for (control.isStopped = false; at < targets.length && !control.isStopped;) {
-      const some = targets.slice(at, at + PER_REQUEST);
-      const more = await run(some); // oxlint-disable-line no-await-in-loop -- in order
-      at += some.length;
-      setProgress((old) => ({ done: old.done + some.length, tallies: addUp([...old.tallies, ...more]) }));
+      const batch = targets.slice(at, at + PER_REQUEST);
+      const more = await run(batch); // oxlint-disable-line no-await-in-loop -- in order
+      at += batch.length;
+      setProgress((old) => ({ done: old.done + batch.length, tallies: mergeTallies([...old.tallies, ...more]) }));
     }
     if (control.isClosed)
       throw new Error(`${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`);
@@ -89,11 +89,11 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
   const title = targets.length === 0 ? `No ${noun} matches` : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
   return (
     <Dialog title={title} onClose={close}>
-      {done === 0 && left > 0 && body}
+      {done === 0 && remaining > 0 && body}
       {notices(warnings)}
       {(isPending || done > 0) && (
         <div class="stack" role="status">
-          {left > 0 && <progress class="bulk-progress" aria-label="Progress" max={targets.length} value={done} />}
+          {remaining > 0 && <progress class="bulk-progress" aria-label="Progress" max={targets.length} value={done} />}
           {tallies.map(({ text, count, tone }) => (
             <Notice tone={tone}>
               <b>{formatInteger(count)}</b> {text}
@@ -103,23 +103,23 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
       )}
       {problem !== null && (
         <Failure problem={problem}>
-          The outcome for {formatInteger(Math.min(left, PER_REQUEST))} of the remaining {formatInteger(left)} is unknown.
-          Continuing is safe.
+          The outcome for {formatInteger(Math.min(remaining, PER_REQUEST))} of the remaining {formatInteger(remaining)} is
+          unknown. Continuing is safe.
         </Failure>
       )}
       <div class="row end">
         <button type="button" class="button" onClick={isPending ? () => void (control.isStopped = true) : close}>
           {isPending ? 'Stop' : 'Close'}
         </button>
-        {left > 0 && (
+        {remaining > 0 && (
           <button
             type="button"
             class={`button ${isDangerous ? 'danger' : 'primary'}`}
             aria-busy={isPending}
-            onClick={() => void start(work)}
+            onClick={() => void start(runBatches)}
           >
             {verb} {done > 0 && 'the remaining '}
-            {formatInteger(left)}
+            {formatInteger(remaining)}
           </button>
         )}
       </div>

@@ -45,13 +45,13 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
     const lines = [`${formatRate(agent)}/s · p95 ${duration(agent.p95Ms)}`, `${formatInteger(queued)} queued · ${cost(agent)}`];
     return { id: name, label: name, lines, tone: fleet.state === 'stopped' ? 'idle' : tone, href: agentMessagesLink(agent) };
   });
-  const ends = [
+  const boundaryNodes = [
     { id: INPUTS, label: 'Inputs and calls' },
     { id: OUTPUTS, label: 'Outputs' },
   ].filter(({ id }) => edges.some(({ from, to }) => from === id || to === id));
   // A column with the number of the agent's messages in one state, linked to those messages. The state `approval` means held for
   // approval.
-  const number = (title: string, state: CountedState): Column<Agent> => ({
+  const countColumn = (title: string, state: CountedState): Column<Agent> => ({
     title,
     kind: 'number',
     cell: (agent) => (
@@ -63,12 +63,12 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
   const columns: readonly Column<Agent>[] = [
     { title: 'Agent', cell: ({ name }) => name },
     { title: 'Per second', kind: 'number', cell: formatRate },
-    number('Queued', 'queued'),
-    number('Running', 'running'),
-    number('Waiting', 'waiting'),
-    number('Held', 'approval'),
-    number('Completed', 'completed'),
-    number('Failed', 'failed'),
+    countColumn('Queued', 'queued'),
+    countColumn('Running', 'running'),
+    countColumn('Waiting', 'waiting'),
+    countColumn('Held', 'approval'),
+    countColumn('Completed', 'completed'),
+    countColumn('Failed', 'failed'),
     { title: 'p50', kind: 'number', cell: ({ p50Ms }) => duration(p50Ms) },
     {
       title: 'p95',
@@ -86,7 +86,7 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
       <Charts fleet={fleet} />
       <Table label="Agents" rows={fleet.agents} columns={columns} href={agentMessagesLink} />
       <Panel title="Message flow">
-        <Graph label="Agent graph" nodes={[...ends, ...nodes]} edges={edges} />
+        <Graph label="Agent graph" nodes={[...boundaryNodes, ...nodes]} edges={edges} />
       </Panel>
       {canaries.length > 0 && (
         <Panel title="Canaries">
@@ -103,8 +103,10 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
  */
 function messageEdges({ agents, inputs, outputs }: Fleet): GraphEdge[] {
   const emitted = agents.flatMap((agent) => agent.outputs);
-  const outside = agents.flatMap((agent) => agent.inputs).filter((type) => inputs.includes(type) || !emitted.includes(type));
-  return [{ name: INPUTS, outputs: outside }, ...agents].flatMap((from) =>
+  const externalTypes = agents
+    .flatMap((agent) => agent.inputs)
+    .filter((type) => inputs.includes(type) || !emitted.includes(type));
+  return [{ name: INPUTS, outputs: externalTypes }, ...agents].flatMap((from) =>
     [...agents, { name: OUTPUTS, inputs: from.name === INPUTS ? [] : outputs }].flatMap((to) => {
       const types = to.inputs.filter((type) => from.outputs.includes(type));
       const label = types.length > 2 ? `${types.length} types` : types.map(shortType).join(', ');

@@ -22,12 +22,12 @@ const RANGES = [
   ['30d', 'Last 30 days'],
 ] as const;
 
-export function Charts({ fleet: { name, agents, notes: known } }: { readonly fleet: Fleet }): View {
+export function Charts({ fleet: { name, agents, notes: fleetNotes } }: { readonly fleet: Fleet }): View {
   const { range = '1h', agent } = useQuery();
   const series = useLive(endpoint('/fleets/{fleet}/series', { fleet: name, range, agent }));
-  const day = range === '1h' ? {} : ({ month: 'short', day: 'numeric' } as const);
+  const dateFormat = range === '1h' ? {} : ({ month: 'short', day: 'numeric' } as const);
   const formatTime = ({ at }: Schema<'SeriesPoint'>): string =>
-    new Date(at).toLocaleString(undefined, { ...day, hour: 'numeric', minute: '2-digit' });
+    new Date(at).toLocaleString(undefined, { ...dateFormat, hour: 'numeric', minute: '2-digit' });
   const draw = ({ points, total, notes }: Schema<'FleetSeries'>): View => {
     const common = {
       points,
@@ -40,7 +40,7 @@ export function Charts({ fleet: { name, agents, notes: known } }: { readonly fle
     const unit = total.usd === 0 && total.tokens > 0 ? 'tokens' : 'usd';
     return (
       <>
-        {notices(notes.filter((note) => !known.includes(note)))}
+        {notices(notes.filter((note) => !fleetNotes.includes(note)))}
         <div class="fleet-charts">
           <TimeChart {...common} title="Throughput" series={[{ name: 'completed', tone: 'ok', value: (one) => one.completed }]} />
           <TimeChart

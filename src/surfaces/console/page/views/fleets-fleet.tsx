@@ -79,13 +79,13 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
  */
 function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   // The responses of the last `RATE_WINDOW_MS`, oldest first. `readAt` is when the server read the counts.
-  const seen = useRef<Fleet[]>([]);
-  if (fleet !== undefined && seen.current.at(-1) !== fleet)
-    seen.current = [
-      ...seen.current.filter((one) => one.name === fleet.name && one.readAt >= fleet.readAt - RATE_WINDOW_MS),
+  const snapshots = useRef<Fleet[]>([]);
+  if (fleet !== undefined && snapshots.current.at(-1) !== fleet)
+    snapshots.current = [
+      ...snapshots.current.filter((one) => one.name === fleet.name && one.readAt >= fleet.readAt - RATE_WINDOW_MS),
       fleet,
     ];
-  const [first] = seen.current;
+  const [first] = snapshots.current;
   return (of) => {
     const before = of === fleet ? first : first?.agents.find(({ name }) => name === of.name);
     if (before === undefined || fleet!.readAt === first!.readAt) return '–';
@@ -99,10 +99,10 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
   const { limit = null, used = { usd: 0, tokens: 0 }, total = used } = budget ?? {};
   const per = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
   const stat = (label: string, unit: 'usd' | 'tokens', format: (amount: number) => string): Stat => {
-    const most = limit?.[unit];
-    if (most === undefined) return { label, value: format(total[unit]) };
-    const share = most === 0 ? 1 : used[unit] / most;
-    return { label, value: format(used[unit]), note: `of ${format(most)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) };
+    const maximum = limit?.[unit];
+    if (maximum === undefined) return { label, value: format(total[unit]) };
+    const share = maximum === 0 ? 1 : used[unit] / maximum;
+    return { label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) };
   };
   return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', formatInteger)])];
 }

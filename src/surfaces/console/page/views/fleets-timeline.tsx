@@ -36,7 +36,7 @@ import './message.css';
 type History = Schema<'MessageTimeline'>;
 type DeadLetter = History['deadLetters'][number];
 
-const FINAL = ['completed', 'failed', 'cancelled'];
+const FINAL_STATES = ['completed', 'failed', 'cancelled'];
 /** The kinds of wait that are highlighted, because a person may have to act. */
 const NEEDS_PERSON = ['approval', 'halt', 'stopped', 'breaker', 'budget'];
 const WAITS_SHOWN = 5;
@@ -52,27 +52,27 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
     const letters = all.deadLetters.filter(({ callee }) => !callee);
     const failures = letters.flatMap(({ event }) => event ?? []);
     // The selected event: the one in the URL, else a failure, else the last model call, else this message, else the first event.
-    const current =
+    const selected =
       [...events, ...failures].find((event) => event.id === query['event']) ??
       failures.find(({ message }) => message === id) ??
       failures[0] ??
       events.findLast(({ model }) => model !== undefined) ??
       events.find((event) => event.id === id) ??
       events[0];
-    const open = letters.find(({ event }) => event?.id === current?.id);
-    const aside = current && (
-      <EventDetails key={current.id} fleet={fleet} event={current} events={events}>
-        {open && retry(open, 'primary')}
+    const selectedLetter = letters.find(({ event }) => event?.id === selected?.id);
+    const aside = selected && (
+      <EventDetails key={selected.id} fleet={fleet} event={selected} events={events}>
+        {selectedLetter && retryButton(selectedLetter, 'primary')}
       </EventDetails>
     );
     return (
       <div class="stack message">
         {notices(all.notes)}
-        {letters.map((letter) => failureNotice(letter, letter === open))}
+        {letters.map((letter) => failureNotice(letter, letter === selectedLetter))}
         {all.waits.length > 0 && waitNotice(fleet, all.waits)}
-        {summary(all)}
+        {renderSummary(all)}
         <Split label="Event" aside={aside}>
-          <Timeline label="Waterfall" lanes={buildLanes(events, all.waits, current?.id)} />
+          <Timeline label="Waterfall" lanes={buildLanes(events, all.waits, selected?.id)} />
           <Pager of={history} />
         </Split>
       </div>
@@ -88,14 +88,14 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
         ]}
         status={data && badge(data.state)}
       >
-        {data && !FINAL.includes(data.state) && actions(fleet, data, unreachable)}
+        {data && !FINAL_STATES.includes(data.state) && messageActions(fleet, data, unreachable)}
       </PageHeader>
       <Load of={history}>{body}</Load>
     </>
   );
 }
 
-function summary({ key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items }: History): View {
+function renderSummary({ key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items }: History): View {
   const text = (value: unknown): Content =>
     value !== null && <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={120} />;
   const mono = (value: string | null): Content => value !== null && <span class="mono">{text(value)}</span>;
@@ -185,7 +185,7 @@ function failureNotice(letter: DeadLetter, isOpen: boolean): View {
           <Clipped text={detail} chars={300} />
         </span>
         {event !== null && <a href={linkHere({ event: event.id })}>Show the failure</a>}
-        {!isOpen && retry(letter)}
+        {!isOpen && retryButton(letter)}
       </div>
     </Notice>
   );
@@ -195,14 +195,14 @@ function failureNotice(letter: DeadLetter, isOpen: boolean): View {
  * The retry button. `resumes` means that a retry continues at the failed step. The result `noted` means that the fleet is not
  * running.
  */
-function retry({ ledger, key, resumes }: DeadLetter, kind?: 'primary'): View {
+function retryButton({ ledger, key, resumes }: DeadLetter, kind?: 'primary'): View {
   const retried = ({ done }: { done: string }): string =>
     done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
   return retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried, kind });
 }
 
 /** The buttons of an unfinished message. `awaited` has the names of the signals that its handlers wait for. */
-function actions(fleet: string, { correlation: id, awaited }: History, disabled: string | false): View {
+function messageActions(fleet: string, { correlation: id, awaited }: History, disabled: string | false): View {
   const signal = (_: string, { name = '', data = '' }: Readonly<Record<string, string>>): Promise<{ received: boolean }> =>
     post(
       '/fleets/{fleet}/messages/{id}/signals/{name}',

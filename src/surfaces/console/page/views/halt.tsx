@@ -41,7 +41,7 @@ const LEVELS = [
 ] as const;
 
 /** The scope with which the dialog opens, or null while it is closed. */
-const opened = new Store<string | null>(null);
+const dialogScope = new Store<string | null>(null);
 
 export const HALT: Area = {
   Toolbar: HaltButton,
@@ -49,7 +49,7 @@ export const HALT: Area = {
 };
 
 export function openHalt(scope = 'global'): void {
-  opened.set(scope);
+  dialogScope.set(scope);
 }
 
 /** A title such as `Fleet support is halted`. */
@@ -122,7 +122,7 @@ function HaltBanner(): View | null {
 }
 
 function HaltButton(): View {
-  const scope = useStore(opened);
+  const scope = useStore(dialogScope);
   useShortcut('H', 'Halt work', () => openHalt());
   return (
     <>
@@ -130,7 +130,7 @@ function HaltButton(): View {
         <Icon name="stop" />
         Halt…
       </button>
-      {scope !== null && <HaltDialog first={scope} close={() => opened.set(null)} />}
+      {scope !== null && <HaltDialog first={scope} close={() => dialogScope.set(null)} />}
     </>
   );
 }
@@ -145,12 +145,12 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
   const [level, setLevel] = useState<'REDUCING' | 'HALTED'>('HALTED');
   const [reason, setReason] = useState('');
   const [report, setReport] = useState<Report | null>(null);
-  const offered = useData(endpoint('/halts/plan', { scope: 'global' })).data?.scopes ?? [];
+  const availableScopes = useData(endpoint('/halts/plan', { scope: 'global' })).data?.scopes ?? [];
   const plan = useData(endpoint('/halts/plan', { scope }));
   const { isPending, problem, start } = useAction();
-  const refusal = useMissingRoleReason('operator');
+  const missingRoleReason = useMissingRoleReason('operator');
   const inputValue = (event: Event): string => (event.target as HTMLInputElement).value;
-  const order = (): void => void start(async () => setReport(await post('/halts', {}, { scope, level, reason })));
+  const submitHalt = (): void => void start(async () => setReport(await post('/halts', {}, { scope, level, reason })));
   const form = (
     <>
       <fieldset>
@@ -168,7 +168,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
       <label class="field">
         Scope
         <select onChange={(event: Event) => setScope(inputValue(event))}>
-          {[...new Set(['global', ...offered, first, scope])].map((one) => (
+          {[...new Set(['global', ...availableScopes, first, scope])].map((one) => (
             <option key={one} value={one} selected={one === scope}>
               {scopeName(one)}
             </option>
@@ -180,7 +180,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
         <input maxlength={500} onInput={(event: Event) => setReason(inputValue(event))} />
       </label>
       <Load of={plan}>{planText}</Load>
-      {refusal !== '' && <Notice>{refusal}</Notice>} {problem !== null && <Failure problem={problem} />}
+      {missingRoleReason !== '' && <Notice>{missingRoleReason}</Notice>} {problem !== null && <Failure problem={problem} />}
     </>
   );
   return (
@@ -193,7 +193,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
         <button type="button" class="button" onClick={close}>
           {report === null && !isPending ? 'Keep running' : 'Close'}
         </button>
-        <HoldButton disabled={refusal !== '' || isPending || report !== null} onHeld={order}>
+        <HoldButton disabled={missingRoleReason !== '' || isPending || report !== null} onHeld={submitHalt}>
           {level === 'HALTED' ? 'Hold to halt' : 'Hold to reduce'}
         </HoldButton>
       </div>

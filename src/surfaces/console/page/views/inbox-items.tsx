@@ -88,7 +88,7 @@ function Card(
  * Marks a button for a keyboard shortcut. `inbox.tsx` clicks the button when `key` is pressed while the button's card has the
  * focus.
  */
-function keyed(key: string, button: View): View {
+function withShortcut(key: string, button: View): View {
   return (
     <span class="inbox-key" data-key={key}>
       {button}
@@ -103,7 +103,7 @@ function nameHost(label: string): string {
   );
 }
 
-function timeline(fleet: string | null, correlation: string | null): Content {
+function timelineLink(fleet: string | null, correlation: string | null): Content {
   return fleet !== null && correlation !== null && <a href={link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>;
 }
 
@@ -113,8 +113,8 @@ function timeline(fleet: string | null, correlation: string | null): Content {
  */
 function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const { id, hash, fleet, agents, reason, type } = item;
-  const [isAsked, ask] = useState(false);
-  const details = useData(isAsked ? endpoint('/approvals/{approval}', { approval: id }) : null);
+  const [isDataRequested, setDataRequested] = useState(false);
+  const details = useData(isDataRequested ? endpoint('/approvals/{approval}', { approval: id }) : null);
   const { data } = details.data ?? item;
   const message = data !== undefined && <ExactJson value={data} label="Message" />;
   const receivers = agents.length === 0 ? `the outputs of ${fleet}` : agents.map((agent) => `${fleet}/${agent}`).join(', ');
@@ -145,11 +145,11 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     comment: 'required',
   } as const;
   const actions = [
-    keyed(
+    withShortcut(
       'x',
       <Action label="Reject…" role="approver" kind="danger" confirm={rejection} run={decide('reject')} done={done('Rejected')} />,
     ),
-    keyed(
+    withShortcut(
       'a',
       <Action
         label="Approve…"
@@ -167,17 +167,17 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
       <span>
         <code>{type}</code> for {receivers}
       </span>
-      {timeline(fleet, item.correlation)}
+      {timelineLink(fleet, item.correlation)}
     </>
   );
   return (
     <Card label="Approval" tone="review" title={escapeInvisible(reason)} about={about} since={since} actions={actions}>
       {message ||
-        (isAsked ? (
+        (isDataRequested ? (
           <Load of={details}>{() => null}</Load>
         ) : (
           <div>
-            <button type="button" class="button" onClick={() => ask(true)}>
+            <button type="button" class="button" onClick={() => setDataRequested(true)}>
               Show the large message
             </button>
           </div>
@@ -208,7 +208,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   const retry = { address, done: retried, disabled: retryPending && 'A retry is already pending.' };
   const actions = [
     ...(resumes ? [restartAction(retry)] : []),
-    keyed(
+    withShortcut(
       'x',
       <Action
         label="Drop…"
@@ -219,7 +219,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
         done="Dropped"
       />,
     ),
-    keyed('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
+    withShortcut('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
   ];
   const title =
     type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
@@ -229,7 +229,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
         {plural(attempts, 'attempt')}, {reason}
         {retryPending && ', retry pending'}
       </span>
-      {timeline(fleet, item.correlation)}
+      {timelineLink(fleet, item.correlation)}
     </>
   );
   const attempt = (one: FullLetter['history'][number]): View => (
@@ -260,7 +260,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
 function ConflictCard({ item: { memory, id, scope, about, question, sides }, since }: Props<Conflict>): View {
   const resolve = (verdict: { text: string } | { take: 'both' } | { side: number }): Promise<unknown> =>
     post('/memory-conflicts/{memory}/{conflict}/resolve', { memory, conflict: id }, verdict);
-  const choice = (
+  const resolveButton = (
     label: string,
     title: string,
     body: Content,
@@ -281,8 +281,8 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
     </label>
   );
   const actions = [
-    choice('Correct…', 'Replace all sides?', correction, (_, { text = '' }) => resolve({ text })),
-    choice(
+    resolveButton('Correct…', 'Replace all sides?', correction, (_, { text = '' }) => resolve({ text })),
+    resolveButton(
       sides.length === 2 ? 'Keep both…' : 'Keep all…',
       'Keep every side?',
       'They stay as they are, and are no longer a conflict.',
@@ -305,9 +305,9 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
           <Time at={at} />
         </div>
         <div>
-          {keyed(
+          {withShortcut(
             `${i + 1}`,
-            choice(`Keep side ${i + 1}…`, 'Keep only this side?', sideText, () => resolve({ side: i })),
+            resolveButton(`Keep side ${i + 1}…`, 'Keep only this side?', sideText, () => resolve({ side: i })),
           )}
         </div>
       </div>
@@ -362,7 +362,7 @@ function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
 /** A held change is approved on its task's page and not here, because an approval applies to the diff that was shown. */
 function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
   const { fleet, run, title, agent, filesTotal, reasons } = item;
-  const review = keyed(
+  const review = withShortcut(
     'a',
     <a class="button primary" href={taskHref(nameTask(item))}>
       Review the diff
@@ -395,7 +395,7 @@ function HaltCard({ item, since }: Props<Halt>): View {
       title={haltTitle(item)}
       about={about}
       since={since}
-      actions={keyed('r', <Resume halt={item} />)}
+      actions={withShortcut('r', <Resume halt={item} />)}
     >
       {reason !== '' && <p>{escapeInvisible(reason)}</p>}
       {confirmed.length > 0 && <p>The resume is confirmed by {confirmed.join(', ')}.</p>}

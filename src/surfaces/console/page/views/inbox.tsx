@@ -46,11 +46,11 @@ function InboxView({ query }: ViewProps): View {
   const inbox = usePaged(endpoint('/inbox', { kind, without: isGrouped && 'dead-letter' }), { pace: 'live', limit: 25 });
   const latest = useRef<Inbox | undefined>(undefined); // keeps the counts while another tab loads
   const { total, counts } = (latest.current = inbox.data ?? latest.current) ?? {};
-  useShortcut('a', 'Approve, answer or review the selected item', () => press('a'));
-  useShortcut('x', 'Reject or drop the selected item', () => press('x'));
-  useShortcut('r', 'Retry or resume the selected item', () => press('r'));
-  useShortcut('1', 'Keep the first side of a conflict', () => press('1'));
-  useShortcut('2', 'Keep the second side of a conflict', () => press('2'));
+  useShortcut('a', 'Approve, answer or review the selected item', () => triggerShortcut('a'));
+  useShortcut('x', 'Reject or drop the selected item', () => triggerShortcut('x'));
+  useShortcut('r', 'Retry or resume the selected item', () => triggerShortcut('r'));
+  useShortcut('1', 'Keep the first side of a conflict', () => triggerShortcut('1'));
+  useShortcut('2', 'Keep the second side of a conflict', () => triggerShortcut('2'));
   const tabs = [['', 'All'] as const, ...KINDS].map(([id, label]) => ({
     id,
     label,
@@ -107,7 +107,7 @@ function canWait(entry: Schema<'InboxItem'>): boolean {
  * Clicks the button that the focused card has marked for this key. The key `a` also focuses the card's answer field, if it has
  * one.
  */
-function press(key: string): void {
+function triggerShortcut(key: string): void {
   const card = document.activeElement?.closest('.inbox-card');
   if (key === 'a') card?.querySelector('textarea')?.focus();
   card?.querySelector<HTMLElement>(`[data-key="${key}"] > .button`)?.click();

@@ -38,7 +38,7 @@ import { entryLink, type Ledger, nothingFound } from './records.tsx';
 /** The kinds of ledger entry that the filter offers. */
 const KINDS =
   'decision activity.intent activity.outcome effect cost halt config input.refused erasure checkpoint membership host.started host.stopped clock.stepped split-view';
-const TRAIL = ['Ledger', link('/ledger')] as const;
+const LEDGER_BREADCRUMB = ['Ledger', link('/ledger')] as const;
 
 type Verification = Schema<'Verification'>;
 type Entry = Schema<'LedgerEntry'>;
@@ -53,7 +53,7 @@ function Ledgers(): View {
     setVerification(null);
     setVerification(await get(endpoint('/verification')));
   };
-  const state = ({ name, problem: unreadable }: Ledger): View => {
+  const verificationCell = ({ name, problem: unreadable }: Ledger): View => {
     if (unreadable !== null)
       return (
         <>
@@ -74,7 +74,7 @@ function Ledgers(): View {
     { title: 'Ledger', cell: ({ name }: Ledger) => escapeInvisible(name) },
     { title: 'Stored in', kind: 'optional', cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory') },
     { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : formatInteger(entries)) },
-    { title: 'Verification', kind: 'wide', cell: state },
+    { title: 'Verification', kind: 'wide', cell: verificationCell },
   ];
   return (
     <>
@@ -139,7 +139,7 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
   ];
   return (
     <>
-      <PageHeader title={escapeInvisible(ledger)} trail={[TRAIL]}>
+      <PageHeader title={escapeInvisible(ledger)} trail={[LEDGER_BREADCRUMB]}>
         <button type="button" class="button" onClick={paged.reload}>
           Refresh
         </button>
@@ -196,7 +196,7 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
   };
   return (
     <>
-      <PageHeader title={`Entry ${index}`} trail={[TRAIL, [escapeInvisible(ledger), link(list)]]} />
+      <PageHeader title={`Entry ${index}`} trail={[LEDGER_BREADCRUMB, [escapeInvisible(ledger), link(list)]]} />
       <Load of={entry}>{show}</Load>
     </>
   );

@@ -36,7 +36,7 @@ const LIMIT = 100;
 
 type Memory = Schema<'Memory'>;
 type Hit = Schema<'MemoryHit'>;
-type Found = Schema<'SearchMemoryResponse'>;
+type SearchResponse = Schema<'SearchMemoryResponse'>;
 
 export const MEMORY: Area = { views: { '/memory': Memories } };
 
@@ -75,7 +75,7 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
     { title: 'Learned', kind: 'optional', cell: ({ at }: Hit) => <Time at={at} /> },
   ];
   // `gaps` are sentences about what the search could not cover.
-  const results = ({ items, gaps }: Found): View => (
+  const results = ({ items, gaps }: SearchResponse): View => (
     <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} />}>
       {gaps.map((gap) => (
         <Notice>{escapeInvisible(gap)}</Notice>

@@ -43,7 +43,7 @@ import './mesh.css';
 /** The state number of an agent that is offline. */
 const LOST = 4;
 /** How often the list of fleets is reloaded. */
-const FLEETS_MS = 5000;
+const FLEETS_POLL_MS = 5000;
 /** Constants that the server embeds in the page, such as the names of the agent states. */
 const boot = JSON.parse(document.querySelector('#boot')!.textContent) as BootData;
 
@@ -52,10 +52,10 @@ export const MESH: Area = { views: { '/mesh': MeshView } };
 function MeshView(): View {
   const live = useLive(endpoint('/mesh'));
   const mesh = live.data?.mesh ?? null;
-  const list = useData(endpoint('/fleets', { limit: 500 }), FLEETS_MS);
+  const list = useData(endpoint('/fleets', { limit: 500 }), FLEETS_POLL_MS);
   const fleets =
     list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
-  const none = (
+  const emptyState = (
     <Empty title="No mesh is running" command="skein mesh up --agents 600">
       The members of a running fleet appear here, and so does a numbered mesh.
     </Empty>
@@ -65,7 +65,7 @@ function MeshView(): View {
       {mesh === null && <PageHeader title="Mesh" lede="Agents and processes that can act at one target time." />}
       <Load of={live}>{() => mesh !== null && <NumberedMesh mesh={mesh} />}</Load>
       {live.data !== undefined && (
-        <Load of={list}>{() => (fleets.length > 0 ? <Members fleets={fleets} /> : mesh === null && none)}</Load>
+        <Load of={list}>{() => (fleets.length > 0 ? <Members fleets={fleets} /> : mesh === null && emptyState)}</Load>
       )}
     </>
   );
@@ -75,20 +75,20 @@ function MeshView(): View {
 function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   const dark = useStore(isDark);
   const { sector = '' } = useQuery();
-  const chosen = /^\d+$/.test(sector) ? Number(sector) : null;
+  const selectedSector = /^\d+$/.test(sector) ? Number(sector) : null;
   const { status, moment, last } = mesh;
   const reachable = status.active + status.degraded;
-  const next = status.underWay[0];
+  const nextOperation = status.underWay[0];
   const strong = (text: string): View => <b>{text}</b>;
   // The sentence below the title counts down to an operation in progress, or else describes the last operation. If `timed` is
   // false, that operation had no target time.
   const lede =
-    next !== undefined && next.target > mesh.at
+    nextOperation !== undefined && nextOperation.target > mesh.at
       ? [
-          strong(next.operation.replace(/-[0-9a-f]{12}$/, '')),
+          strong(nextOperation.operation.replace(/-[0-9a-f]{12}$/, '')),
           ' in ',
-          strong(formatDuration(next.target - mesh.at)),
-          `, ${formatInteger(next.ready)} are ready`,
+          strong(formatDuration(nextOperation.target - mesh.at)),
+          `, ${formatInteger(nextOperation.ready)} are ready`,
         ]
       : last === null
         ? ['No operations yet. Start one with skein broadcast, ask or delegate.']
@@ -118,10 +118,10 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   ));
   const aside = (
     <>
-      {chosen === null ? (
+      {selectedSector === null ? (
         <p class="dim">Select a sector on the map to see its clusters and what healing it would do.</p>
       ) : (
-        <Sector key={chosen} sector={chosen} mesh={mesh} />
+        <Sector key={selectedSector} sector={selectedSector} mesh={mesh} />
       )}
       <h2>Incidents</h2>
       {incidents.length === 0 ? <p class="dim">No incidents.</p> : <ol class="feed">{incidents}</ol>}
@@ -154,7 +154,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
           ))}
         </ul>
       )}
-      <Ask />
+      <CommandBox />
       <Split label="Selected sector" aside={aside}>
         <Panel title="Agents">
           <ul class="legend">
@@ -173,7 +173,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
             moment={moment}
             boot={boot}
             dark={dark}
-            chosen={chosen}
+            chosen={selectedSector}
             choose={(index: number) => setQuery({ sector: index })}
           />
           {last !== null && last.timed !== false && (
@@ -199,10 +199,10 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
 }
 
 /** A text box that sends a question or a command in plain language to the mesh. */
-function Ask(): View {
+function CommandBox(): View {
   const [reply, setReply] = useState<CommandReply | null>(null);
-  const refusal = useMissingRoleReason('operator');
-  const ask = async (event: Event): Promise<void> => {
+  const missingRoleReason = useMissingRoleReason('operator');
+  const submitCommand = async (event: Event): Promise<void> => {
     event.preventDefault();
     const input = (event.target as HTMLFormElement).querySelector('input')!;
     input.select(); // so that the next input replaces the text
@@ -211,12 +211,12 @@ function Ask(): View {
   return (
     <>
       <div class="row">
-        <form class="search" onSubmit={(event) => void ask(event)}>
+        <form class="search" onSubmit={(event) => void submitCommand(event)}>
           <input
             type="search"
             aria-label="Ask or command"
-            disabled={refusal !== ''}
-            placeholder={refusal || 'Ask or command: what is happening in sector 7?'}
+            disabled={missingRoleReason !== ''}
+            placeholder={missingRoleReason || 'Ask or command: what is happening in sector 7?'}
           />
         </form>
       </div>
@@ -235,33 +235,33 @@ function Ask(): View {
 /** The side panel for one sector: a cell for each agent, and buttons that heal (repair) or freeze the sector. */
 function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh }): View {
   const [plan, setPlan] = useState<CommandReply | null>(null);
-  const [done, setDone] = useState<CommandReply | null>(null);
+  const [commandReply, setCommandReply] = useState<CommandReply | null>(null);
   const { clustersPerSector, agentsPerCluster, cells } = mesh.moment;
   const size = clustersPerSector * agentsPerCluster;
   const sectorCells = decodeCells(cells).subarray(sector * size, (sector + 1) * size);
   const clusters = Array.from({ length: clustersPerSector }, (_, i) =>
     sectorCells.subarray(i * agentsPerCluster, (i + 1) * agentsPerCluster),
   );
-  const lost = sectorCells.reduce((sum, cell) => (cell !== 255 && (cell & 7) === LOST ? sum + 1 : sum), 0);
-  const all = sectorCells.reduce((sum, cell) => (cell === 255 ? sum : sum + 1), 0);
+  const offlineCount = sectorCells.reduce((sum, cell) => (cell !== 255 && (cell & 7) === LOST ? sum + 1 : sum), 0);
+  const agentCount = sectorCells.reduce((sum, cell) => (cell === 255 ? sum : sum + 1), 0);
   const target = `sector/${sector}`;
   const isFrozen = mesh.status.frozen.includes(target) || mesh.status.frozen.includes('mesh');
   const mayPlan = useMissingRoleReason('operator') === '';
   // Load the plan for healing the sector, so that it is shown before the user presses the button. `act` runs a mesh command on
   // the server. With `true` it is a dry run, and the lines in the reply's `says` describe what the command would do.
-  useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, lost > 0]);
-  const press = (command: string) => async (): Promise<void> => setDone(await act([command, target]));
+  useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, offlineCount > 0]);
+  const commandHandler = (command: string) => async (): Promise<void> => setCommandReply(await act([command, target]));
   return (
     <>
       <div class="panel-head">
         <h2>Sector {sector}</h2>
         <div class="row">
           {isFrozen && <Badge>frozen</Badge>}
-          {lost > 0 && <Badge tone="bad">{lost} offline</Badge>}
+          {offlineCount > 0 && <Badge tone="bad">{offlineCount} offline</Badge>}
         </div>
       </div>
       <p class="dim">
-        {formatInteger(all - lost)} of {formatInteger(all)} agents active
+        {formatInteger(agentCount - offlineCount)} of {formatInteger(agentCount)} agents active
       </p>
       <div class="clusters">
         {clusters.map((cluster, i) => (
@@ -283,10 +283,20 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
         </div>
       )}
       <div class="row">
-        <Action label="Heal" role="operator" run={press('heal')} disabled={lost === 0 && 'No agent of this sector is offline.'} />
-        <Action label="Freeze" role="operator" run={press('freeze')} disabled={isFrozen && 'This sector is frozen already.'} />
+        <Action
+          label="Heal"
+          role="operator"
+          run={commandHandler('heal')}
+          disabled={offlineCount === 0 && 'No agent of this sector is offline.'}
+        />
+        <Action
+          label="Freeze"
+          role="operator"
+          run={commandHandler('freeze')}
+          disabled={isFrozen && 'This sector is frozen already.'}
+        />
       </div>
-      {done !== null && <CommandReplyNotice answer={done} />}
+      {commandReply !== null && <CommandReplyNotice answer={commandReply} />}
       {isFrozen && (
         <p class="dim">
           To thaw it, run in a terminal: <code>skein mesh thaw {target}</code>

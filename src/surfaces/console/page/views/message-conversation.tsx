@@ -19,9 +19,9 @@ export function Conversation({ fleet, event }: { readonly fleet: string; readonl
   const route = endpoint('/fleets/{fleet}/messages/{id}/conversation', { fleet, id: event.message, event: event.id });
   const resource = useData(route, event.status === 'running' ? 'live' : 'once');
   // When the call ends, the conversation is loaded again. Keep showing the streamed text until that final version has arrived.
-  const last = useRef(resource);
-  if (resource.state !== 'loading') last.current = resource;
-  const draw = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (
+  const lastLoaded = useRef(resource);
+  if (resource.state !== 'loading') lastLoaded.current = resource;
+  const renderConversation = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (
     <div class="chat" role="group" aria-label="Conversation">
       {earlier > 0 && (
         <p class="dim">The model also got {plural(earlier, 'earlier message')}, which this call does not record.</p>
@@ -41,7 +41,7 @@ export function Conversation({ fleet, event }: { readonly fleet: string; readonl
       ))}
     </div>
   );
-  return <Load of={last.current}>{draw}</Load>;
+  return <Load of={lastLoaded.current}>{renderConversation}</Load>;
 }
 
 /** A prompt is shown verbatim, as the model received it. An answer is rendered as Markdown. */

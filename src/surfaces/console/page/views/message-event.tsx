@@ -56,15 +56,15 @@ export function EventDetails({
     entry,
     model,
   } = event;
-  const head = useRef<HTMLDivElement>(null);
+  const headerRef = useRef<HTMLDivElement>(null);
   const isChosen = useQuery()['event'] === id;
   // Scroll to this panel when the user selects its event. On a narrow screen the panel is below the timeline's chart.
-  useEffect(() => void (isChosen && head.current?.scrollIntoView({ block: 'nearest' })), [isChosen]);
+  useEffect(() => void (isChosen && headerRef.current?.scrollIntoView({ block: 'nearest' })), [isChosen]);
   // Find the event of the related message: for a call the message that it sent, and otherwise the message being handled.
-  const sent = events.filter((one) => (kind === 'call' ? one.parent === id : one.id === event.message));
+  const relatedMessages = events.filter((one) => (kind === 'call' ? one.parent === id : one.id === event.message));
   // A call, an attempt or a failed event without an input of its own shows that message's data as its input.
   const showsMessage =
-    sent.length === 1 &&
+    relatedMessages.length === 1 &&
     model === undefined &&
     event.input === undefined &&
     (kind === 'call' || kind === 'attempt' || status === 'failed');
@@ -83,7 +83,7 @@ export function EventDetails({
   };
   return (
     <div class="stack">
-      <div class="panel-head" ref={head}>
+      <div class="panel-head" ref={headerRef}>
         <div class="row">
           <h2>
             {names.kind} {names.label}
@@ -100,7 +100,9 @@ export function EventDetails({
           {stackTrace(error as Parameters<typeof stackTrace>[0])}
         </div>
       )}
-      {showsMessage && <Value fleet={fleet} event={sent[0]!} label={kind === 'step' ? 'Input of the handler' : 'Input'} />}
+      {showsMessage && (
+        <Value fleet={fleet} event={relatedMessages[0]!} label={kind === 'step' ? 'Input of the handler' : 'Input'} />
+      )}
       <Value fleet={fleet} event={event} field="input" label="Input" />
       {model === undefined ? (
         <Value
@@ -122,15 +124,17 @@ function Value({
   label,
   field = 'value',
 }: EventProps & { readonly label: string; readonly field?: 'value' | 'input' }): View | null {
-  const [isWanted, setWanted] = useState(false);
+  const [isLoadRequested, setLoadRequested] = useState(false);
   const loaded = useData(
-    isWanted ? endpoint('/fleets/{fleet}/messages/{id}/value', { fleet, id: event.message, event: event.id, field }) : null,
+    isLoadRequested
+      ? endpoint('/fleets/{fleet}/messages/{id}/value', { fleet, id: event.message, event: event.id, field })
+      : null,
   );
-  const show = (one: Schema<'TimelineValue'>): View => {
+  const renderValue = (one: Schema<'TimelineValue'>): View => {
     if (one.state === 'missing') return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
     if (one.state === 'large')
       return (
-        <button type="button" class="button" onClick={() => setWanted(true)}>
+        <button type="button" class="button" onClick={() => setLoadRequested(true)}>
           Load {formatInteger(one.bytes)} bytes
         </button>
       );
@@ -145,7 +149,7 @@ function Value({
   return value == null ? null : (
     <div class="message-value">
       <h3>{label}</h3>
-      {isWanted ? <Load of={loaded}>{show}</Load> : show(value)}
+      {isLoadRequested ? <Load of={loaded}>{renderValue}</Load> : renderValue(value)}
     </div>
   );
 }

@@ -14,7 +14,7 @@ type Cost = Schema<'TimelineCost'>;
 export type Span = Schema<'TimelineEvent'> & { readonly runs?: readonly Schema<'TimelineEvent'>[] };
 
 /** The statuses that are too ordinary to be noted beside a lane's label. */
-const UNREMARKABLE = ['completed', 'sent', 'received', 'decided'];
+const ORDINARY_STATUSES = ['completed', 'sent', 'received', 'decided'];
 
 /** Merges the runs of each attempt into one span. In a later run, `continues` is the id of the attempt's first run. */
 export function mergeRuns(events: readonly Span[]): Span[] {
@@ -42,12 +42,15 @@ export function buildLanes(
 ): Lane[] {
   const ids = new Set(spans.map(({ id }) => id));
   const children = Map.groupBy(spans, ({ parent }) => (ids.has(parent ?? '') ? parent : null));
-  const lanes = (span: Span, depth: number): Lane[] => {
+  const lanesOfSubtree = (span: Span, depth: number): Lane[] => {
     const { id, kind, status, cost } = span;
-    const below = children.get(id) ?? [];
-    const notes = [!UNREMARKABLE.includes(status) && status.replace('-', ' '), (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd)];
+    const childSpans = children.get(id) ?? [];
+    const notes = [
+      !ORDINARY_STATUSES.includes(status) && status.replace('-', ' '),
+      (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd),
+    ];
     // A message that still waits for its first attempt gets a bar without an end.
-    const isUnstarted = kind === 'message' && below.length === 0 && waits.some(({ message }) => message === id);
+    const isUnstarted = kind === 'message' && childSpans.length === 0 && waits.some(({ message }) => message === id);
     const lane: Lane = {
       ...spanLabels(span),
       depth,
@@ -57,9 +60,9 @@ export function buildLanes(
       current: id === current,
       bars: isUnstarted ? [{ from: span.at, to: null, tone: 'idle', isWait: true }] : buildBars(span),
     };
-    return [lane, ...below.flatMap((one) => lanes(one, depth + 1))];
+    return [lane, ...childSpans.flatMap((one) => lanesOfSubtree(one, depth + 1))];
   };
-  return (children.get(null) ?? []).flatMap((span) => lanes(span, 0));
+  return (children.get(null) ?? []).flatMap((span) => lanesOfSubtree(span, 0));
 }
 
 /** The two texts that name a span: its kind, and a label such as the name of the step, agent or model. */
@@ -99,7 +102,7 @@ function buildBars(span: Span): Bar[] {
     one.durationMs === null && (one.status === 'running' || one.status === 'waiting') ? null : one.at + (one.durationMs ?? 0);
   const [to, tone] = [spanEnd(span), status === 'suspended' ? 'ok' : stateTone(status)];
   if (kind !== 'attempt' && kind !== 'step') return [{ from: at, to, tone: kind === 'approval' ? 'review' : tone, isWait: true }];
-  const pause = (label: string, from: number, end: number | null): Bar => ({
+  const waitBar = (label: string, from: number, end: number | null): Bar => ({
     label,
     from,
     to: end,
@@ -108,9 +111,9 @@ function buildBars(span: Span): Bar[] {
     isAside: true,
   });
   return [
-    ...(queuedMs > 0 ? [pause('Queued', at - queuedMs, at)] : []),
-    ...(runs.length > 1 ? [pause('With its waits', at, to)] : []),
-    ...(until !== undefined && to !== null ? [pause('Backoff', to, until > Date.now() ? null : until)] : []),
+    ...(queuedMs > 0 ? [waitBar('Queued', at - queuedMs, at)] : []),
+    ...(runs.length > 1 ? [waitBar('With its waits', at, to)] : []),
+    ...(until !== undefined && to !== null ? [waitBar('Backoff', to, until > Date.now() ? null : until)] : []),
     ...runs.map((run) => ({ from: run.at, to: spanEnd(run), tone })),
   ];
 }

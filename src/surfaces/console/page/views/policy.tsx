@@ -114,11 +114,11 @@ function Decisions({ names, query }: { readonly names: readonly string[]; readon
 
 /** The tab that shows the active policy: its reviewers, Cedar rules, packs of guardrails, and history. */
 function rules(policy: Policy): View {
-  const own = 'The policy option of a fleet is part of its code. It applies too, and is not shown here.';
+  const fleetPolicyNote = 'The policy option of a fleet is part of its code. It applies too, and is not shown here.';
   if (policy.active === null)
     return (
       <Empty title="No policy is active" command="skein policy activate --key FILE">
-        {own}
+        {fleetPolicyNote}
       </Empty>
     );
   const columns: readonly Column<Change>[] = [
@@ -130,7 +130,7 @@ function rules(policy: Policy): View {
   return (
     <div class="stack">
       <p class="dim">
-        Reviewers: {escapeInvisible(policy.reviewers.join(', '))}. {own}
+        Reviewers: {escapeInvisible(policy.reviewers.join(', '))}. {fleetPolicyNote}
       </p>
       {policy.rules.map(({ id, text }) => (
         <Panel title={escapeInvisible(id)}>

@@ -82,7 +82,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
               </b>{' '}
               in <code>{change.slice(0, 12)}</code>
             </span>
-            <Size {...shown} />
+            <LineCounts {...shown} />
             <div class="diff-layout" role="group" aria-label="Layout">
               <button type="button" aria-pressed={!isSplit} onClick={() => setSplit(false)}>
                 Unified
@@ -118,7 +118,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
 
 /** Whether the side-by-side layout is selected, and a setter. The choice is saved in `localStorage`. */
 function useSplit(): [boolean, (isSplit: boolean) => void] {
-  const remember = (layout?: string): string | null => {
+  const syncLayout = (layout?: string): string | null => {
     try {
       if (layout !== undefined) localStorage.setItem(LAYOUT_KEY, layout);
       return localStorage.getItem(LAYOUT_KEY);
@@ -126,11 +126,11 @@ function useSplit(): [boolean, (isSplit: boolean) => void] {
       return layout ?? null; // storage is disabled
     }
   };
-  const [layout, setLayout] = useState(remember);
-  return [layout === 'split', (isSplit) => setLayout(remember(isSplit ? 'split' : 'unified'))];
+  const [layout, setLayout] = useState(syncLayout);
+  return [layout === 'split', (isSplit) => setLayout(syncLayout(isSplit ? 'split' : 'unified'))];
 }
 
-function Size({ added, removed }: Pick<File, 'added' | 'removed'>): View {
+function LineCounts({ added, removed }: Pick<File, 'added' | 'removed'>): View {
   return (
     <span class="diff-size">
       {added > 0 && <span class="ansi-green">+{formatInteger(added)}</span>}{' '}
@@ -141,7 +141,7 @@ function Size({ added, removed }: Pick<File, 'added' | 'removed'>): View {
 
 function FileList({ files }: { readonly files: readonly File[] }): View {
   const [filter, setFilter] = useState('');
-  const jump = (i: number): void => {
+  const scrollToFile = (i: number): void => {
     const section = document.querySelector<HTMLDetailsElement>(`#file-${i}`)!;
     section.open = true;
     section.scrollIntoView();
@@ -151,7 +151,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
     const nameStart = file.path.lastIndexOf('/') + 1;
     return (
       file.path.toLowerCase().includes(filter.toLowerCase()) && (
-        <button key={i} type="button" onClick={() => jump(i)}>
+        <button key={i} type="button" onClick={() => scrollToFile(i)}>
           <span>
             <span class="dim">
               <Exact text={file.path.slice(0, nameStart)} />
@@ -160,7 +160,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
             <Exact text={file.path.slice(nameStart)} />
           </span>
           {file.heldFor.length > 0 && <Badge tone="review">held</Badge>}
-          <Size {...file} />
+          <LineCounts {...file} />
         </button>
       )
     );
@@ -182,7 +182,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
 function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
   const { file, hasWholeFiles } = props;
   const { from, status, modes, binary, heldFor } = file;
-  const [isWhole, setWhole] = useState(false);
+  const [showsWholeFile, setShowsWholeFile] = useState(false);
   // These are git's file modes. `000000` is the missing side of an added or deleted file.
   const hasNewMode = modes[0] !== modes[1] && !modes.includes('000000');
   const mode = hasNewMode
@@ -197,12 +197,12 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
         <span class="dim">
           <Exact text={[from === null ? status : `renamed from ${from}`, mode].filter(Boolean).join(' · ')} />
         </span>{' '}
-        <Size {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}
+        <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}
       </summary>
-      <Part key={isWhole} {...props} isWhole={isWhole} cursor={null} />
+      <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />
       {hasWholeFiles && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
-        <button type="button" class="diff-expand" onClick={() => setWhole(!isWhole)}>
-          {isWhole ? 'Show only the changes' : 'Show the whole file'}
+        <button type="button" class="diff-expand" onClick={() => setShowsWholeFile(!showsWholeFile)}>
+          {showsWholeFile ? 'Show only the changes' : 'Show the whole file'}
         </button>
       )}
     </details>
@@ -210,23 +210,23 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
 }
 
 /** One page of a file's diff, followed by the next page if there is one. It is a placeholder until it comes near the viewport. */
-function Part(props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null }): View {
+function DiffPage(props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null }): View {
   const { file, change, diffOf: diffEndpoint, cursor, isWhole } = props;
-  const [isWanted, setWanted] = useState(props.isEager);
-  const found = useData(isWanted ? diffEndpoint({ path: file.path, cursor, whole: isWhole }) : null);
-  const space = useRef<HTMLDivElement>(null);
+  const [shouldLoad, setShouldLoad] = useState(props.isEager);
+  const found = useData(shouldLoad ? diffEndpoint({ path: file.path, cursor, whole: isWhole }) : null);
+  const placeholderRef = useRef<HTMLDivElement>(null);
   useEffect(() => {
-    const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setWanted(true), {
+    const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setShouldLoad(true), {
       rootMargin: '0px 0px 1500px',
     });
-    if (space.current !== null) observer.observe(space.current);
+    if (placeholderRef.current !== null) observer.observe(placeholderRef.current);
     return () => observer.disconnect();
   }, []);
   if (found.state === 'loading')
     return (
-      <div ref={space} class="diff-space" style={{ minHeight: `${Math.min(100, 2 + file.added + file.removed)}lh` }}>
-        <button type="button" class="diff-expand" onClick={() => setWanted(true)}>
-          {isWanted ? 'Loading…' : 'Show more lines'}
+      <div ref={placeholderRef} class="diff-space" style={{ minHeight: `${Math.min(100, 2 + file.added + file.removed)}lh` }}>
+        <button type="button" class="diff-expand" onClick={() => setShouldLoad(true)}>
+          {shouldLoad ? 'Loading…' : 'Show more lines'}
         </button>
       </div>
     );
@@ -241,7 +241,7 @@ function Part(props: FileProps & { readonly isWhole: boolean; readonly cursor: s
     return (
       <>
         <DiffTable {...props} path={file.path} hunks={items} />
-        {next !== null && <Part {...props} isEager={false} cursor={next} />}
+        {next !== null && <DiffPage {...props} isEager={false} cursor={next} />}
       </>
     );
   };

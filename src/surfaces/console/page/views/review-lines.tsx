@@ -91,23 +91,23 @@ function unify(rows: readonly Row[]): Row[] {
 /** Renders one row, and below it the editors of its comments. `anchors` identifies the lines that have a comment. */
 function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Tokens, anchors: readonly string[]): Content {
   // The side whose text the unified layout shows.
-  const main = row.after === null ? 'before' : 'after';
-  const place = (side: Side) => ({ change, path, side, line: row[side]!.number });
-  const tint = (side: Side): string => (row.same ? '' : row[side] === null ? 'diff-none' : `diff-${side}`);
-  const open = (side: Side): void => {
+  const unifiedSide = row.after === null ? 'before' : 'after';
+  const lineLocation = (side: Side) => ({ change, path, side, line: row[side]!.number });
+  const backgroundClass = (side: Side): string => (row.same ? '' : row[side] === null ? 'diff-none' : `diff-${side}`);
+  const openComment = (side: Side): void => {
     const text = lineText(row[side]!).trim();
     const quote = text.length > QUOTE_CHARS ? `${text.slice(0, QUOTE_CHARS)}…` : text;
-    draft.open({ ...place(side), quote: escapeInvisible(quote), text: '' });
+    draft.open({ ...lineLocation(side), quote: escapeInvisible(quote), text: '' });
   };
   const number = (side: Side): View => {
     const line = row[side]?.number;
     const label = `Comment on ${row.same ? '' : side === 'before' ? 'removed ' : 'added '}line ${line}`;
     return (
-      <td class={`diff-number ${tint(isSplit ? side : main)}`}>
+      <td class={`diff-number ${backgroundClass(isSplit ? side : unifiedSide)}`}>
         {line === undefined || (row.same && side === 'before') ? (
           line
         ) : (
-          <button type="button" aria-label={label} onClick={() => open(side)}>
+          <button type="button" aria-label={label} onClick={() => openComment(side)}>
             {line}
           </button>
         )}
@@ -115,10 +115,10 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
     );
   };
   const code = (side: Side): View => (
-    <td class={`diff-code ${tint(side)}`}>{row[side] && drawLine(row[side], side, tokens.get(row[side])!)}</td>
+    <td class={`diff-code ${backgroundClass(side)}`}>{row[side] && drawLine(row[side], side, tokens.get(row[side])!)}</td>
   );
   const editors = SIDES.map((side) => {
-    const anchor = row[side] === null ? '' : commentAnchor(place(side));
+    const anchor = row[side] === null ? '' : commentAnchor(lineLocation(side));
     return anchors.includes(anchor) && <CommentEditor draft={draft} anchor={anchor} />;
   });
   return [
@@ -126,7 +126,7 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
       {number('before')}
       {isSplit && code('before')}
       {number('after')}
-      {code(isSplit ? 'after' : main)}
+      {code(isSplit ? 'after' : unifiedSide)}
     </tr>,
     editors.some(Boolean) && (
       <tr class="diff-thread">
@@ -143,11 +143,11 @@ function drawLine({ parts }: Line, side: Side, tokens: readonly Token[]): Conten
   let [index, offset] = [0, 0];
   return parts.map(({ text, differs }) => {
     const pieces: Content[] = [];
-    for (let left = text.length; left > 0;) {
+    for (let remaining = text.length; remaining > 0;) {
       const token = tokens[index]!;
-      const piece = token.text.slice(offset, offset + left);
+      const piece = token.text.slice(offset, offset + remaining);
       pieces.push(token.kind === undefined ? markInvisible(piece) : <span class={token.kind}>{markInvisible(piece)}</span>);
-      [left, offset] = [left - piece.length, offset + piece.length];
+      [remaining, offset] = [remaining - piece.length, offset + piece.length];
       if (offset === token.text.length) [index, offset] = [index + 1, 0];
     }
     return differs ? <Mark>{pieces}</Mark> : pieces;

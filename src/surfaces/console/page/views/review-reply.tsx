@@ -34,7 +34,7 @@ import { type TaskName, taskHref } from './runs-labels.tsx';
 import './review.css';
 
 /** How often `SentNotice` polls for the result of a message. */
-const OUTCOME_MS = 2000;
+const RESULT_POLL_MS = 2000;
 
 /**
  * Called after a reply was sent. `task` is the task in which the agent continues, which may be a new follow-up task. For the task
@@ -51,11 +51,11 @@ export function Conversation(props: {
   readonly messages: readonly { readonly by: string; readonly text: string; readonly at?: string }[];
   readonly isAsked: boolean;
 }): View | null {
-  const written = props.messages.filter(({ text }) => text !== '');
-  if (written.length === 0 && !props.isAsked) return null;
+  const nonEmptyMessages = props.messages.filter(({ text }) => text !== '');
+  if (nonEmptyMessages.length === 0 && !props.isAsked) return null;
   return (
     <Panel title="Conversation">
-      {written.map(({ by, text, at }) => (
+      {nonEmptyMessages.map(({ by, text, at }) => (
         <div class="review-message">
           <div class="row">
             <b>{escapeInvisible(by)}</b>
@@ -111,12 +111,12 @@ export function ReplyForm(props: {
   const { task, label, onSent, children } = props;
   const draft = useDraft(task);
   const { text, comments } = useStore(draft);
-  const refusal = useMissingRoleReason('operator');
+  const missingRoleReason = useMissingRoleReason('operator');
   const { isPending, problem, start } = useAction();
   const submit = (event: Event): void => {
     event.preventDefault();
-    if (refusal === '') void start(() => send(task, draft, onSent));
-    else toast(refusal, 'idle');
+    if (missingRoleReason === '') void start(() => send(task, draft, onSent));
+    else toast(missingRoleReason, 'idle');
   };
   return (
     <form
@@ -143,8 +143,8 @@ export function ReplyForm(props: {
         <button
           type="submit"
           class="button primary"
-          title={refusal || 'Ctrl+Enter'}
-          aria-disabled={refusal !== ''}
+          title={missingRoleReason || 'Ctrl+Enter'}
+          aria-disabled={missingRoleReason !== ''}
           aria-busy={isPending}
         >
           Send
@@ -222,7 +222,7 @@ export function CommentEditor({
 
 /** Shows the progress of a reply or an approval that was sent to a fleet, where a budget, a policy or a halt can delay it. */
 export function SentNotice({ fleet, id }: { readonly fleet: string; readonly id: string }): View | null {
-  const { data, problem } = useData(endpoint('/fleets/{fleet}/messages/{id}/result', { fleet, id }), OUTCOME_MS);
+  const { data, problem } = useData(endpoint('/fleets/{fleet}/messages/{id}/result', { fleet, id }), RESULT_POLL_MS);
   if (data?.state === 'completed') return null;
   const failure = data?.error?.message ?? problem?.detail;
   return (

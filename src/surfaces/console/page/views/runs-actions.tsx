@@ -85,7 +85,7 @@ export interface Reviewed {
 }
 
 /** The text of the approval dialog: the exact change, and the reasons for review that the approver accepts. */
-export function WhatIsApproved({ shown: { change, total, items, added, removed }, reasons }: Reviewed): View {
+export function ApprovalSummary({ shown: { change, total, items, added, removed }, reasons }: Reviewed): View {
   return (
     <>
       <p>
@@ -99,12 +99,12 @@ export function WhatIsApproved({ shown: { change, total, items, added, removed }
 }
 
 /** The buttons that reject and approve a held change. */
-export function Decide({ run, task, ...reviewed }: TaskProps & Reviewed): View {
+export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed): View {
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/runs/{run}/tasks/{task}/${decision}`, { run, task }, { change: reviewed.shown.change, comment });
   const approval = {
     title: `Approve ${task}?`,
-    body: <WhatIsApproved {...reviewed} />,
+    body: <ApprovalSummary {...reviewed} />,
     comment: 'optional',
   } as const;
   const rejection = {

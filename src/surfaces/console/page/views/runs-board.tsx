@@ -38,14 +38,14 @@ const COLUMNS: readonly (readonly [Card['column'], string, Tone])[] = [
  * Shows the tasks of one run or, without `run`, of all runs and fleets. If the URL names a `column`, only that column is shown.
  */
 export function Board({ run, empty }: { readonly run?: string; readonly empty: Content }): View {
-  const { column: only, q: search } = useQuery();
-  const board = usePaged(endpoint('/board', { run, column: only, search }), {
+  const { column: selectedColumn, q: search } = useQuery();
+  const board = usePaged(endpoint('/board', { run, column: selectedColumn, search }), {
     pace: 'live',
-    limit: only === undefined ? CARDS_PER_COLUMN : undefined,
+    limit: selectedColumn === undefined ? CARDS_PER_COLUMN : undefined,
   });
   const draw = ({ items, counts }: Schema<'Board'>): View => (
     <div class="board">
-      {COLUMNS.filter(([id]) => id === (only ?? id)).map(([id, label, tone]) => (
+      {COLUMNS.filter(([id]) => id === (selectedColumn ?? id)).map(([id, label, tone]) => (
         <section key={id} class={`board-column tone-${tone}`} aria-label={label}>
           <h2>
             <a href={linkHere({ column: id })}>
@@ -53,7 +53,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
             </a>
           </h2>
           {items.filter(({ column }) => column === id).map((card) => drawCard(card, run === undefined))}
-          {only === undefined && counts[id] > CARDS_PER_COLUMN && (
+          {selectedColumn === undefined && counts[id] > CARDS_PER_COLUMN && (
             <a href={linkHere({ column: id })}>Show all {formatInteger(counts[id])}</a>
           )}
         </section>
@@ -64,7 +64,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
     <>
       <div class="row">
         <Search label="Search tasks" />
-        {only !== undefined && (
+        {selectedColumn !== undefined && (
           <a class="button" href={linkHere({ column: null })}>
             Show all columns
           </a>
@@ -73,7 +73,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
       {board.data?.unreadable.map((text) => (
         <Notice tone="bad">{escapeInvisible(text)}</Notice>
       ))}
-      <Load of={board} empty={(only ?? search) === undefined ? empty : <Empty title="No tasks to show" />}>
+      <Load of={board} empty={(selectedColumn ?? search) === undefined ? empty : <Empty title="No tasks to show" />}>
         {draw}
       </Load>
       <Pager of={board} />

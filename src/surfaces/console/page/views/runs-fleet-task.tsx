@@ -20,7 +20,7 @@ import {
 } from '../ui.ts';
 import { Diff } from './review-diff.tsx';
 import { Conversation, goToTaskDiff, ReplyButton, SentNotice } from './review-reply.tsx';
-import { type Reviewed, WhatIsApproved } from './runs-actions.tsx';
+import { type Reviewed, ApprovalSummary } from './runs-actions.tsx';
 import { badge, formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
 
 type Name = Schema<'FleetTaskName'>;
@@ -120,6 +120,6 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
 function Approve({ name, ...reviewed }: Reviewed & { readonly name: Name }): View {
   const approve = async (): Promise<void> =>
     goToTaskDiff(name, (await post(`${ROUTE}/approve`, name, { change: reviewed.shown.change })).id);
-  const confirm = { title: `Approve ${escapeInvisible(name.task)}?`, body: <WhatIsApproved {...reviewed} /> };
+  const confirm = { title: `Approve ${escapeInvisible(name.task)}?`, body: <ApprovalSummary {...reviewed} /> };
   return <Action label="Approve…" role="approver" kind="primary" confirm={confirm} run={approve} done="The approval was sent" />;
 }

@@ -54,11 +54,11 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const found = useLive(endpoint('/runs/{run}', { run }));
   const { data } = found;
   const { state, q: search, around, tab = (state ?? around) === undefined ? 'board' : 'graph' } = query;
-  const where = data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
+  const branchAndAgents = data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
   const lede = data && (
     <>
       Started <Time at={data.startedAt} />
-      {where}
+      {branchAndAgents}
     </>
   );
   const body = ({ alerts, states, baseline, pullRequests }: Run): View => {
@@ -158,19 +158,19 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
     tone: columns[column] > 0 ? tone : undefined,
   });
   // The note ("of 20") and the used share for a figure that may have a limit.
-  const against = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
+  const limitProgress = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
-    { ...counter('Landed', 'done'), ...against(landed, tasks, formatInteger) },
+    { ...counter('Landed', 'done'), ...limitProgress(landed, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),
     {
       label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${formatInteger(cost.unknownAttempts)} unreported)`,
       value: formatCost(cost.spent) + (cost.isEstimate ? ' (estimated)' : ''),
-      ...against(cost.spent, cost.limit, formatCost),
+      ...limitProgress(cost.spent, cost.limit, formatCost),
     },
-    { label: 'Tokens reported', value: formatInteger(tokens.used), ...against(tokens.used, tokens.limit, formatInteger) },
+    { label: 'Tokens reported', value: formatInteger(tokens.used), ...limitProgress(tokens.used, tokens.limit, formatInteger) },
   ];
 }
 

@@ -32,7 +32,7 @@ import {
 import { Ansi } from '../components/ansi.tsx';
 import { Diff } from './review-diff.tsx';
 import { Conversation, ReplyButton } from './review-reply.tsx';
-import { CancelTask, Decide } from './runs-actions.tsx';
+import { CancelTask, DecisionButtons } from './runs-actions.tsx';
 import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, stateTone } from './runs-labels.tsx';
 import { Transcript } from './runs-transcript.tsx';
 
@@ -64,7 +64,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   ] as const;
   const body = (task: Task): View => {
     const { attempts } = task;
-    const shown = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
+    const selectedAttempt = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
     return (
       <>
         <TaskStatusNotice task={task} />
@@ -76,12 +76,14 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
             rows={attempts}
             columns={COLUMNS}
             href={({ attempt }: Attempt) => linkHere({ attempt })}
-            isCurrent={(one: Attempt) => one === shown}
+            isCurrent={(one: Attempt) => one === selectedAttempt}
             empty={<Empty title="No agent has worked on this task" />}
           />
-          {shown && renderVerdict(shown)}
+          {selectedAttempt && renderVerdict(selectedAttempt)}
         </div>
-        {shown && <AttemptView key={`${id} ${shown.attempt}`} run={run} task={task} attempt={shown} />}
+        {selectedAttempt && (
+          <AttemptView key={`${id} ${selectedAttempt.attempt}`} run={run} task={task} attempt={selectedAttempt} />
+        )}
       </>
     );
   };
@@ -193,15 +195,15 @@ function renderVerdict({ attempt, verdicts, violations, failure, said }: Attempt
 function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
   const { change, outcome, violations } = attempt;
   // The default tab is chosen once, at the first render, so that it does not switch when the diff arrives.
-  const [first] = useState(change === null ? 'transcript' : 'diff');
+  const [initialTab] = useState(change === null ? 'transcript' : 'diff');
   const tabs = [
     { id: 'diff', label: 'Diff' },
     { id: 'transcript', label: 'Transcript' },
     ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
   ];
-  const wanted = useQuery()['tab'];
-  const tab = tabs.find(({ id }) => id === wanted)?.id ?? (outcome === 'held' ? 'diff' : first);
-  const which = { run, task: task.id, attempt: attempt.attempt };
+  const requestedTab = useQuery()['tab'];
+  const tab = tabs.find(({ id }) => id === requestedTab)?.id ?? (outcome === 'held' ? 'diff' : initialTab);
+  const attemptParams = { run, task: task.id, attempt: attempt.attempt };
   const hasSecret = violations.some(({ rule }) => rule === 'secret');
   const diff =
     change === null && outcome === 'running' ? (
@@ -214,9 +216,11 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       <Diff
         task={task.fleetTask ?? { run, task: task.id }}
         hasWholeFiles
-        files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', { ...which, heldFirst: outcome === 'held' })}
-        diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...which, ...query })}
-        actions={(shown) => outcome === 'held' && <Decide run={run} task={task.id} shown={shown} reasons={task.needsReview} />}
+        files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', { ...attemptParams, heldFirst: outcome === 'held' })}
+        diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, ...query })}
+        actions={(shown) =>
+          outcome === 'held' && <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} />
+        }
       />
     );
   return (
@@ -225,7 +229,7 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       {tab === 'diff' ? (
         diff
       ) : (
-        <Transcript key={tab} which={which} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
+        <Transcript key={tab} which={attemptParams} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
       )}
     </>
   );

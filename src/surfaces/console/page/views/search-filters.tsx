@@ -66,16 +66,16 @@ interface FilterBarProps {
 export function FilterBar({ filter, children, shown = [], actions }: FilterBarProps): View {
   const [isAdding, setAdding] = useState(false);
   // If `since` is unset or one of the presets, the Time menu shows it. A custom time is shown as a chip instead.
-  const hasAge = AGES.some(([age]) => age === (filter.since ?? ''));
+  const isPresetAge = AGES.some(([age]) => age === (filter.since ?? ''));
   const chips = (Object.keys(CHIPS) as (keyof typeof CHIPS)[]).filter(
-    (name) => filter[name] !== undefined && !shown.includes(name) && !(name === 'since' && hasAge),
+    (name) => filter[name] !== undefined && !shown.includes(name) && !(name === 'since' && isPresetAge),
   );
   return (
     <>
       <div class="row search-bar">
         <Search label="Find a message" placeholder="Id, user, key, attribute or words of an error" />
         {children}
-        {hasAge && <Select label="Time" param="since" options={AGES} />}
+        {isPresetAge && <Select label="Time" param="since" options={AGES} />}
         <button type="button" class="button" aria-expanded={isAdding} onClick={() => setAdding(!isAdding)}>
           Add a filter
         </button>

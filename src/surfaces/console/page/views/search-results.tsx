@@ -33,14 +33,14 @@ export function MessageTable({ paged, empty, showsFleet = false }: MessageTableP
   const rows = paged.data?.items ?? [];
   const hasErrors = rows.some(({ error }) => error !== null);
   // Includes a column only if at least one row has content for it.
-  const optional = (column: Column<Row>): Column<Row>[] => (rows.some((row) => column.cell(row) !== null) ? [column] : []);
+  const unlessEmpty = (column: Column<Row>): Column<Row>[] => (rows.some((row) => column.cell(row) !== null) ? [column] : []);
   const columns: Column<Row>[] = [
     { title: 'Message', cell: messageCell },
     { title: 'State', cell: ({ state }) => badge(state) },
     { title: 'Agent', cell: ({ fleet, agent }) => (showsFleet && fleet !== null ? `${fleet} / ${agent}` : agent) },
-    ...optional({ title: 'User', cell: userCell }),
-    ...optional({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && { kind: 'wide' }) }),
-    ...optional({ title: 'Last error', kind: 'wide', cell: errorCell }),
+    ...unlessEmpty({ title: 'User', cell: userCell }),
+    ...unlessEmpty({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && { kind: 'wide' }) }),
+    ...unlessEmpty({ title: 'Last error', kind: 'wide', cell: errorCell }),
     { title: 'When', cell: ({ at }) => <Time at={at} /> },
   ];
   return (
@@ -87,19 +87,21 @@ function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null
       <span class="dim">{name}</span> {escapeInvisible(value)}
     </a>
   );
-  const own = Object.entries(attributes).map(([name, value]) => chip(name, String(value), { attribute: `${name}=${value}` }));
+  const attributeChips = Object.entries(attributes).map(([name, value]) =>
+    chip(name, String(value), { attribute: `${name}=${value}` }),
+  );
   const chips = [
     ...(key === null || key === user ? [] : [chip('key', key, { key })]),
     ...(idempotencyKey === null ? [] : [chip('idempotency', idempotencyKey, { key: idempotencyKey })]),
-    ...own.splice(0, ATTRIBUTES_SHOWN),
+    ...attributeChips.splice(0, ATTRIBUTES_SHOWN),
   ];
   return chips.length === 0 ? null : (
     <div class="search-labels">
       {chips}
-      {own.length > 0 && (
+      {attributeChips.length > 0 && (
         <details>
-          <summary>{own.length} more</summary>
-          <div class="search-labels">{own}</div>
+          <summary>{attributeChips.length} more</summary>
+          <div class="search-labels">{attributeChips}</div>
         </details>
       )}
     </div>

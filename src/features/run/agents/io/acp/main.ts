@@ -19,12 +19,12 @@ const EXIT_MS = 2_000; // time for the agent to save its session
 
 const job = JSON.parse(await text(process.stdin)) as AcpJob;
 const [program = '', ...args] = process.argv.slice(2);
-const known = findKnownAgent([program, ...args]);
+const knownAgent = findKnownAgent([program, ...args]);
 const isSandboxed = job.sandbox === 'full';
 const print = (line: AcpLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 const warn = (line: string): void => void process.stderr.write(`${line}\n`);
 
-const env = { ...known?.env?.(isSandboxed), ...process.env };
+const env = { ...knownAgent?.env?.(isSandboxed), ...process.env };
 const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
 const exited = new Promise<string>((resolve) => {
   child.on('error', (error) => resolve(`could not be started: ${error.message}`));
@@ -41,9 +41,9 @@ async function* messages(): AsyncGenerator<Uint8Array> {
   }
 }
 
-const confines = { workspace: process.cwd(), temp: process.env.TMPDIR, isSandboxed };
+const permissionScope = { workspace: process.cwd(), temp: process.env.TMPDIR, isSandboxed };
 const stream = ndJsonStream(Writable.toWeb(child.stdin), ReadableStream.from(messages()));
-const session = new AcpSession(stream, job, { confines, known, env, print, warn });
+const session = new AcpSession(stream, job, { confines: permissionScope, known: knownAgent, env, print, warn });
 const failed = (why: string): SessionOutcome => ({ ok: false, why });
 
 const cancelled = new Promise<SessionOutcome>((resolve) => {
@@ -53,7 +53,7 @@ const cancelled = new Promise<SessionOutcome>((resolve) => {
       resolve(wait(CANCEL_MS, failed('cancelled')));
     });
 });
-const ending = await Promise.race([
+const outcome = await Promise.race([
   session.run().catch(async (error: unknown) => {
     const lost = `broke the connection: ${error instanceof Error ? error.message : String(error)}`;
     return failed(`${program} ${await Promise.race([exited, wait(EXIT_MS, lost)])}`);
@@ -62,11 +62,11 @@ const ending = await Promise.race([
   exited.then((how) => wait(EXIT_MS, failed(`${program} ${how}`))),
   cancelled,
 ]);
-print({ type: 'end', ...ending });
+print({ type: 'end', ...outcome });
 
 child.stdin.end();
 await Promise.race([exited, wait(EXIT_MS / 2)]);
 child.kill('SIGTERM');
 await Promise.race([exited, wait(EXIT_MS / 2)]);
 child.kill('SIGKILL');
-process.stdout.write('', () => process.exit(ending.ok ? 0 : 1));
+process.stdout.write('', () => process.exit(outcome.ok ? 0 : 1));

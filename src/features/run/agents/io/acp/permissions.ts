@@ -27,11 +27,11 @@ export interface PermissionDecision {
 export function decidePermission(
   call: ToolCallUpdate,
   options: readonly PermissionOption[],
-  confines: PermissionScope,
+  scope: PermissionScope,
 ): PermissionDecision {
   const option = (kind: PermissionOption['kind']): PermissionOption | undefined => options.find((each) => each.kind === kind);
-  const objection = denialReason(call, confines);
-  const allow = option('allow_once') ?? (confines.isSandboxed ? option('allow_always') : undefined);
+  const objection = denialReason(call, scope);
+  const allow = option('allow_once') ?? (scope.isSandboxed ? option('allow_always') : undefined);
   if (objection === null && allow !== undefined)
     return { outcome: { outcome: 'selected', optionId: allow.optionId }, denial: null };
   const reject = option('reject_once');

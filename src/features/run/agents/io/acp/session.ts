@@ -40,10 +40,10 @@ export class AcpSession {
   readonly #environment: SessionEnvironment;
   readonly #printer: UpdatePrinter;
   readonly #agent: acp.ClientContext;
-  #id: string | null = null;
+  #sessionId: string | null = null;
   #isPrompted = false;
   #isCancelled = false;
-  #replayed = 0;
+  #replayedUpdates = 0;
   /** The session's cost before this attempt, in micro-USD. `#cost` is the latest total that the agent reported. */
   #costBefore = 0;
   #cost: number | null = null;
@@ -55,7 +55,7 @@ export class AcpSession {
     this.#printer = new UpdatePrinter(environment.print);
     this.#agent = acp
       .client({ name: 'skein' })
-      .onNotification('session/update', ({ params }) => this.#update(params.update))
+      .onNotification('session/update', ({ params }) => this.#onUpdate(params.update))
       .onRequest('session/request_permission', ({ params }) => ({ outcome: this.#answerPermission(params) }))
       .connect({ ...stream, readable: stream.readable.pipeThrough(preserveUsageUpdates()) }).agent;
   }
@@ -65,11 +65,11 @@ export class AcpSession {
     try {
       const initialized = await this.#initialize();
       if (typeof initialized === 'string') return { ok: false, why: initialized };
-      const modes = await this.#open(initialized).catch(async (error: unknown) => {
-        const method = isAuthRequired(error) ? this.#keyMethod(initialized.authMethods ?? []) : undefined;
+      const modes = await this.#openSession(initialized).catch(async (error: unknown) => {
+        const method = isAuthRequired(error) ? this.#findApiKeyAuthMethod(initialized.authMethods ?? []) : undefined;
         if (method === undefined) throw error;
         await this.#agent.request('authenticate', { methodId: method.id });
-        return this.#open(initialized);
+        return this.#openSession(initialized);
       });
       this.#printSession();
       await this.#chooseMode(modes);
@@ -87,7 +87,7 @@ export class AcpSession {
     this.#isCancelled = true;
     this.#printer.end();
     // Errors are ignored, because they mean that the agent has already exited.
-    if (this.#id !== null) this.#agent.notify('session/cancel', { sessionId: this.#id }).catch(() => {});
+    if (this.#sessionId !== null) this.#agent.notify('session/cancel', { sessionId: this.#sessionId }).catch(() => {});
   }
 
   /** Returns the agent's response, or an error message if the agent cannot be used. */
@@ -107,7 +107,7 @@ export class AcpSession {
    * Loads the earlier attempt's session if possible, and otherwise starts a new session. Returns the modes that the session
    * offers.
    */
-  async #open({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
+  async #openSession({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
     const { env, confines } = this.#environment;
     // Offer the memory MCP server only in the full sandbox. Elsewhere, requests to use its tools would be denied.
     const command = confines.isSandboxed ? env['SKEIN_MCP_COMMAND'] : undefined;
@@ -115,13 +115,13 @@ export class AcpSession {
     const sessionParams = { cwd: confines.workspace, mcpServers };
     // The earlier attempt reported its session as `id@cost`; see `#printSession`.
     const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
-    const resumes = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
-    const method = agentCapabilities?.loadSession === true ? 'session/load' : resumes ? 'session/resume' : null;
+    const canResume = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
+    const method = agentCapabilities?.loadSession === true ? 'session/load' : canResume ? 'session/resume' : null;
     if (sessionId !== undefined && method === null) this.#environment.warn('the agent cannot load sessions; starting a new one');
     if (sessionId !== undefined && method !== null) {
       try {
         const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, { ...sessionParams, sessionId });
-        this.#id = sessionId;
+        this.#sessionId = sessionId;
         if (this.#environment.known?.hasCostPerProcess !== true) this.#costBefore = Number(cost);
         await this.#awaitReplay();
         return loaded?.modes ?? null;
@@ -131,21 +131,21 @@ export class AcpSession {
       }
     }
     const created = await this.#agent.request<acp.NewSessionResponse>('session/new', sessionParams);
-    this.#id = created.sessionId;
+    this.#sessionId = created.sessionId;
     return created.modes ?? null;
   }
 
   /** Waits until the agent stops replaying the history of a loaded session. */
   async #awaitReplay(): Promise<void> {
-    for (let waits = 0, seen = -1; seen !== this.#replayed && waits < REPLAY_WAITS_MAX; waits++) {
-      seen = this.#replayed;
+    for (let waits = 0, seen = -1; seen !== this.#replayedUpdates && waits < REPLAY_WAITS_MAX; waits++) {
+      seen = this.#replayedUpdates;
       // oxlint-disable-next-line no-await-in-loop -- until it is quiet
       await wait(REPLAY_QUIET_MS);
     }
   }
 
   /** Finds a non-interactive authentication method: one whose id, such as `openai-api-key`, matches a variable that is set. */
-  #keyMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
+  #findApiKeyAuthMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
     if (this.#environment.known?.skipsAuthenticate === true) return undefined;
     return methods.find((method) => {
       const variable = method.id.toUpperCase().replaceAll('-', '_');
@@ -158,14 +158,14 @@ export class AcpSession {
   async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
     const modeId = this.#environment.confines.isSandboxed ? this.#environment.known?.sandboxedMode : undefined;
     if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true)
-      await this.#agent.request('session/set_mode', { sessionId: this.#id!, modeId });
+      await this.#agent.request('session/set_mode', { sessionId: this.#sessionId!, modeId });
   }
 
   async #prompt(): Promise<SessionOutcome> {
     if (this.#isCancelled) return { ok: false, why: 'cancelled before the prompt was sent' };
     this.#isPrompted = true;
     const prompt = [{ type: 'text' as const, text: this.#job.prompt }];
-    const response = await this.#agent.request<acp.PromptResponse>('session/prompt', { sessionId: this.#id!, prompt });
+    const response = await this.#agent.request<acp.PromptResponse>('session/prompt', { sessionId: this.#sessionId!, prompt });
     await wait(0); // let updates that arrived just before the response be handled first
     // Token usage is not yet a stable part of the protocol.
     const tokens = (response as { usage?: { totalTokens?: unknown } | null }).usage?.totalTokens;
@@ -175,9 +175,9 @@ export class AcpSession {
     return { ok: stopReason === 'end_turn', why: STOP_REASONS[stopReason] ?? `the agent stopped: ${stopReason}` };
   }
 
-  #update(update: acp.SessionUpdate): void {
+  #onUpdate(update: acp.SessionUpdate): void {
     // Updates before the prompt replay the history of a loaded session, so they are only counted.
-    if (!this.#isPrompted) return void (this.#replayed += 1);
+    if (!this.#isPrompted) return void (this.#replayedUpdates += 1);
     if (update.sessionUpdate !== 'usage_update') return this.#printer.update(update);
     if (update.cost?.currency.toUpperCase() !== 'USD') return;
     const cost = Math.round(update.cost.amount * 1e6);
@@ -200,7 +200,7 @@ export class AcpSession {
    * charged.
    */
   #printSession(): void {
-    this.#environment.print({ type: 'session', session: `${this.#id}@${this.#cost ?? this.#costBefore}` });
+    this.#environment.print({ type: 'session', session: `${this.#sessionId}@${this.#cost ?? this.#costBefore}` });
   }
 
   #printUsage(): void {

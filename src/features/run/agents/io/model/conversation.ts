@@ -93,8 +93,8 @@ export async function runConversation(
   const exchanges: ToolExchange[] = [];
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
   const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(limits.deadline - io.now()), 2 ** 31 - 1)));
-  const spent = new Spending(limits.price);
-  const end = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
+  const spending = new Spending(limits.price);
+  const finishWith = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
@@ -130,38 +130,43 @@ export async function runConversation(
       if (pruned !== null)
         io.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
     // oxlint-disable-next-line no-await-in-loop -- a conversation
-    let answer = await askWithRetries({ instructions, messages, signal }, limits, io, spent);
+    let answer = await askWithRetries({ instructions, messages, signal }, limits, io, spending);
     // oxlint-disable-next-line no-await-in-loop -- each try is shorter than the one before
-    while (isTooLong(answer) && shorten()) answer = await askWithRetries({ instructions, messages, signal }, limits, io, spent);
-    io.say({ type: 'usage', ...spent.totals() });
-    if (!answer.ok && isTooLong(answer)) return end(false, `the task does not fit the model's context window: ${answer.what}`);
+    while (isTooLong(answer) && shorten())
+      answer = await askWithRetries({ instructions, messages, signal }, limits, io, spending);
+    io.say({ type: 'usage', ...spending.totals() });
+    if (!answer.ok && isTooLong(answer))
+      return finishWith(false, `the task does not fit the model's context window: ${answer.what}`);
     if (!answer.ok && answer.status !== undefined)
-      return end(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
-    if (!answer.ok) return end(false, answer.what);
+      return finishWith(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
+    if (!answer.ok) return finishWith(false, answer.what);
     messages.push(...answer.messages);
     if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
-    if (answer.finish === 'length') return end(false, "the model's answer was cut off at its output limit");
-    if (answer.finish === 'content-filter') return end(false, 'the endpoint withheld the answer (content filter)');
-    if (answer.calls.length === 0) return end(true, 'the model finished without another tool call');
+    if (answer.finish === 'length') return finishWith(false, "the model's answer was cut off at its output limit");
+    if (answer.finish === 'content-filter') return finishWith(false, 'the endpoint withheld the answer (content filter)');
+    if (answer.calls.length === 0) return finishWith(true, 'the model finished without another tool call');
     const currentCalls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
     repeats = currentCalls === previousCalls ? repeats + 1 : 1;
     previousCalls = currentCalls;
     if (repeats >= REPEATED_STEPS_MAX)
-      return end(false, `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${currentCalls.slice(0, 200)}`);
+      return finishWith(
+        false,
+        `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${currentCalls.slice(0, 200)}`,
+      );
     // oxlint-disable-next-line no-await-in-loop -- as above
     const problems = await runToolCalls(answer.calls, messages, io, (exchange) => exchanges.push({ ...exchange, step }));
     invalidSteps = problems.length === answer.calls.length ? invalidSteps + 1 : 0;
     if (invalidSteps >= INVALID_STEPS_MAX)
-      return end(
+      return finishWith(
         false,
         `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${problems.at(-1)}`,
       );
-    const { knownCost: known, tokens } = spent;
+    const { knownCost: known, tokens } = spending;
     if (limits.budget !== null && known >= limits.budget)
-      return end(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
-    if (tokens >= limits.tokensMax) return end(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
+      return finishWith(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
+    if (tokens >= limits.tokensMax) return finishWith(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
   }
-  return end(false, `it did not finish within ${limits.stepsMax} steps`);
+  return finishWith(false, `it did not finish within ${limits.stepsMax} steps`);
 }
 
 function isTooLong(answer: ModelResponse): boolean {
@@ -170,15 +175,15 @@ function isTooLong(answer: ModelResponse): boolean {
 
 /** Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. */
 async function askWithRetries(
-  question: Pick<ModelRequest, 'instructions' | 'messages' | 'signal'>,
+  request: Pick<ModelRequest, 'instructions' | 'messages' | 'signal'>,
   limits: ConversationLimits,
   io: ConversationIo,
-  spent: Spending,
+  spending: Spending,
 ): Promise<ModelResponse> {
   for (let tries = 1; ; tries++) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another
-    const answer = await io.ask({ ...question, tools: io.tools, idleMs: limits.idleMs });
-    spent.add(answer);
+    const answer = await io.ask({ ...request, tools: io.tools, idleMs: limits.idleMs });
+    spending.add(answer);
     if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
     if (answer.status !== undefined && classifyProviderError({ message: answer.what, status: answer.status })?.kind === 'quota')
       return answer;
@@ -204,7 +209,7 @@ async function runToolCalls(
 ): Promise<string[]> {
   const problems: string[] = [];
   // The SDK has already added an error result for each call that it could not parse.
-  const answered = new Set(
+  const answeredCallIds = new Set(
     messages
       .slice(messages.findLastIndex(({ role }) => role === 'assistant'))
       .flatMap(({ role, content }) =>
@@ -212,15 +217,16 @@ async function runToolCalls(
       ),
   );
   for (const { id, tool, input, wrong } of calls) {
-    const known = Object.hasOwn(io.tools, tool) ? io.tools[tool] : undefined;
-    const shown = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
-    const refusal = known === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
+    const toolDefinition = Object.hasOwn(io.tools, tool) ? io.tools[tool] : undefined;
+    const inputForLog = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
+    const callError =
+      toolDefinition === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
     // oxlint-disable-next-line no-await-in-loop -- a later call may build on an earlier one
-    const result = refusal === null ? await known!.run(input) : { ok: false, text: refusal };
+    const result = callError === null ? await toolDefinition!.run(input) : { ok: false, text: callError };
     // A call is invalid if it names an unknown tool, or if the SDK could not parse it (`wrong` is then the error).
-    if (refusal !== null || result.text.startsWith('these arguments')) problems.push(`${tool}: ${result.text}`.slice(0, 500));
-    io.say({ type: 'tool', tool, input: shown, ok: result.ok });
-    if (answered.has(id)) continue;
+    if (callError !== null || result.text.startsWith('these arguments')) problems.push(`${tool}: ${result.text}`.slice(0, 500));
+    io.say({ type: 'tool', tool, input: inputForLog, ok: result.ok });
+    if (answeredCallIds.has(id)) continue;
     const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: result.text };
     record({ at: messages.length, tool, input, ok: result.ok });
     messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }] });

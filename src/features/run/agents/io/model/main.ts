@@ -41,7 +41,7 @@ const redactKey = (line: string): string =>
   job.key.length < KEY_LENGTH_MIN
     ? line
     : line.replaceAll(job.key, '[key]').replaceAll(JSON.stringify(job.key).slice(1, -1), '[key]');
-const say = (event: ModelAgentEvent): void => void process.stdout.write(`${redactKey(JSON.stringify(event))}\n`);
+const printEvent = (event: ModelAgentEvent): void => void process.stdout.write(`${redactKey(JSON.stringify(event))}\n`);
 
 // Disables the SDK's warnings, which are meant for developers and would pollute the output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
@@ -50,15 +50,15 @@ if (process.env.NODE_USE_ENV_PROXY === '1' && !process.allowedNodeEnvironmentFla
   globalThis.fetch = proxyFetch(process.env, fetch);
 
 /** Runs the attempt. Returns an error message, or '' on success. */
-async function attempt(): Promise<string> {
+async function runAttempt(): Promise<string> {
   const model = parseModelArgv(['model', ...process.argv.slice(2)]);
   if (model === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
   const { stepsMax, tokensMax, price } = model;
   const { prune, window } = resolveContextSettings(model);
   const deadline = performance.now() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
-  const ask = await connectModel(model, job.key, job.project, {
+  const askModel = await connectModel(model, job.key, job.project, {
     headers: job.headers ?? {},
-    onRejected: (why) => say({ type: 'note', text: why }),
+    onRejected: (why) => printEvent({ type: 'note', text: why }),
   });
   const env = Object.fromEntries(Object.entries(process.env).filter((pair): pair is [string, string] => pair[1] !== undefined));
   const tools = createModelTools({
@@ -68,16 +68,16 @@ async function attempt(): Promise<string> {
     env,
     signal: AbortSignal.timeout(job.timeoutMs),
   });
-  const ended = await runConversation(
+  const outcome = await runConversation(
     job.prompt,
     { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: prune, window },
-    { ask, tools, say, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
+    { ask: askModel, tools, say: printEvent, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
     job.prefix,
   );
-  return ended.ok ? '' : ended.why;
+  return outcome.ok ? '' : outcome.why;
 }
 
-const problem = await attempt().catch((error: unknown) => formatModelError(error));
+const problem = await runAttempt().catch((error: unknown) => formatModelError(error));
 if (problem !== '') process.stderr.write(`${redactKey(problem)}\n`);
 // Flush stdout and exit explicitly, so that an open stream or a running check cannot keep the process alive.
 process.stdout.write('', () => process.exit(problem === '' ? 0 : 1));

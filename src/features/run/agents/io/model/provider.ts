@@ -86,9 +86,9 @@ const DETAIL_MAX = 500;
  * `project`. Prompt caching is requested only if the options in `attempt` are given.
  */
 export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<AskModel> {
-  let hints: CacheHints = attempt === undefined ? 'none' : selectCacheHints(model);
+  let cacheHints: CacheHints = attempt === undefined ? 'none' : selectCacheHints(model);
   const isCompatible = model.provider === OPENAI_COMPATIBLE;
-  const transformRequestBody = (body: Record<string, unknown>): Record<string, unknown> => withCacheFields(hints, body);
+  const transformRequestBody = (body: Record<string, unknown>): Record<string, unknown> => withCacheFields(cacheHints, body);
   const load = async (name: string): Promise<Record<string, unknown>> => {
     const found = findPackage(name, project);
     if (found === null) throw new Error(`${name} is not installed: npm install ${name}`);
@@ -105,17 +105,18 @@ export async function connectModel(model: Model, key: string, project: string, a
   });
   const languageModel = provider(model.name);
   const askOnce: AskModel = (request) => {
-    const prompt = withCacheOptions(isCompatible ? 'none' : hints, model, request.instructions, [...request.messages]);
+    const prompt = withCacheOptions(isCompatible ? 'none' : cacheHints, model, request.instructions, [...request.messages]);
     return streamResponse(sdk, languageModel, request, prompt);
   };
   return async (request) => {
     const answer = await askOnce(request);
-    if (answer.ok || hints === 'none' || (answer.status !== 400 && answer.status !== 422)) return answer;
+    if (answer.ok || cacheHints === 'none' || (answer.status !== 400 && answer.status !== 422)) return answer;
     // The endpoint may have rejected the caching fields. Repeat the request without them, and omit them from now on.
-    hints = 'none';
-    const plain = await askOnce(request);
-    if (plain.ok) attempt?.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);
-    return plain;
+    cacheHints = 'none';
+    const answerWithoutCaching = await askOnce(request);
+    if (answerWithoutCaching.ok)
+      attempt?.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);
+    return answerWithoutCaching;
   };
 }
 
@@ -188,13 +189,13 @@ function extractTokenCounts({
 }: LanguageModelUsage): TokenCounts | null {
   if (input === undefined || output === undefined) return null;
   const details = raw?.prompt_tokens_details as { readonly cache_write_tokens?: unknown } | null | undefined;
-  const first = (...counts: unknown[]): number =>
+  const firstPositive = (...counts: unknown[]): number =>
     counts.find((count): count is number => Number.isSafeInteger(count) && Number(count) > 0) ?? 0;
   return {
     input,
     output,
-    cacheRead: first(inputTokenDetails.cacheReadTokens, raw?.cache_read_input_tokens, raw?.prompt_cache_hit_tokens),
-    cacheWrite: first(inputTokenDetails.cacheWriteTokens, details?.cache_write_tokens, raw?.cache_creation_input_tokens),
+    cacheRead: firstPositive(inputTokenDetails.cacheReadTokens, raw?.cache_read_input_tokens, raw?.prompt_cache_hit_tokens),
+    cacheWrite: firstPositive(inputTokenDetails.cacheWriteTokens, details?.cache_write_tokens, raw?.cache_creation_input_tokens),
   };
 }
 
@@ -232,10 +233,10 @@ function responseFromError(error: unknown): ModelResponse {
   if (!isApiError(error) || error.statusCode === 200)
     return failed(`the endpoint's response was truncated or malformed: ${what}`, { retryable: true });
   const { statusCode, isRetryable, responseHeaders = {} } = error;
-  const answered = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
+  const statusText = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
   // Gateways often keep the provider's error code but replace its message.
   const code = /"(credit_balance_exhausted|insufficient_quota|context_length_exceeded)"/.exec(error.responseBody ?? '')?.[1];
-  const answer = failed(`${answered}: ${what}${code === undefined ? '' : ` (${code})`}`, {
+  const answer = failed(`${statusText}: ${what}${code === undefined ? '' : ` (${code})`}`, {
     retryable: isRetryable === true,
     retryAfterMs: retryAfterMs(responseHeaders),
     begun: false,
@@ -244,7 +245,8 @@ function responseFromError(error: unknown): ModelResponse {
 }
 
 export function formatModelError(error: unknown): string {
-  const own = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : JSON.stringify(error);
+  const message =
+    typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : JSON.stringify(error);
   const cause = error instanceof Error && error.cause instanceof Error ? ` (${error.cause.message})` : '';
-  return `${own}${cause}`.replaceAll(/\s+/g, ' ').slice(0, DETAIL_MAX);
+  return `${message}${cause}`.replaceAll(/\s+/g, ' ').slice(0, DETAIL_MAX);
 }

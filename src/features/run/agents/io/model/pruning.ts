@@ -34,20 +34,20 @@ const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window o
  */
 export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange[], step: number): Pruned | null {
   const reasons = obsoleteMessages(messages, exchanges, step);
-  const drafts = messages.map((message, at) => (reasons.has(at) ? withoutText(message, reasons.get(at)!) : message));
+  const shortened = messages.map((message, at) => (reasons.has(at) ? withoutText(message, reasons.get(at)!) : message));
   let [saved, kept] = [0, 0];
-  let best: { from: number; chars: number } | null = null;
+  let dropRange: { from: number; chars: number } | null = null;
   for (let at = messages.length - 1; at > 0; at--) {
-    const size = messageChars(drafts[at]!);
+    const size = messageChars(shortened[at]!);
     kept += size;
-    if (drafts[at] === messages[at]) continue;
+    if (shortened[at] === messages[at]) continue;
     saved += messageChars(messages[at]!) - size;
-    if (saved >= DROP_CHARS_MIN && saved >= kept) best = { from: at, chars: saved };
+    if (saved >= DROP_CHARS_MIN && saved >= kept) dropRange = { from: at, chars: saved };
   }
-  if (best === null) return null;
-  const count = drafts.filter((draft, at) => at >= best.from && draft !== messages[at]).length;
-  messages.splice(best.from, Infinity, ...drafts.slice(best.from));
-  return { messages: count, chars: best.chars };
+  if (dropRange === null) return null;
+  const count = shortened.filter((shortenedMessage, at) => at >= dropRange.from && shortenedMessage !== messages[at]).length;
+  messages.splice(dropRange.from, Infinity, ...shortened.slice(dropRange.from));
+  return { messages: count, chars: dropRange.chars };
 }
 
 /** Keeps the conversation within `charsMax` by dropping the oldest tool results. Applies even when pruning is disabled. */

@@ -43,7 +43,7 @@ const FILE_BYTES_MAX = 1024 * 1024; // larger files are assumed to be data rathe
 const CHECK_MS_MAX = 10 * 60_000;
 const SKIPPED_NAMES = new Set(['.git', 'node_modules']);
 
-const closed = { additionalProperties: false } as const;
+const noExtraProperties = { additionalProperties: false } as const;
 const Path = Type.String({ minLength: 1, maxLength: 1024, description: 'relative to the repository root' });
 const Line = Type.Integer({ minimum: 1, maximum: 10_000_000 });
 const Text = Type.String({ maxLength: FILE_BYTES_MAX });
@@ -52,20 +52,20 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
   const root = realpathSync(context.root);
   const resolvePath = (path: string): string => resolveInside(root, path);
   const tools: Record<string, Tool> = {
-    list: tool(
+    list: defineTool(
       'The files below a directory, without node_modules and .git.',
-      Type.Object({ path: Type.Optional(Path) }, closed),
+      Type.Object({ path: Type.Optional(Path) }, noExtraProperties),
       ({ path = '.' }) => {
         const found: string[] = [];
-        const more = walk(resolvePath(path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
+        const isTruncated = walk(resolvePath(path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
         return success(
-          `${found.join('\n')}${more ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there',
+          `${found.join('\n')}${isTruncated ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there',
         );
       },
     ),
-    read: tool(
+    read: defineTool(
       `A text file with line numbers, at most ${LINES_MAX} lines at once.`,
-      Type.Object({ path: Path, from: Type.Optional(Line), to: Type.Optional(Line) }, closed),
+      Type.Object({ path: Path, from: Type.Optional(Line), to: Type.Optional(Line) }, noExtraProperties),
       ({ path, from = 1, to = from + LINES_MAX - 1 }) => {
         const lines = readTextFile(resolvePath(path)).split('\n');
         const last = Math.min(lines.length, to, from + LINES_MAX - 1);
@@ -74,9 +74,9 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
         return success(`${shown.join('\n')}\n[lines ${from} to ${last} of ${lines.length}]`);
       },
     ),
-    search: tool(
+    search: defineTool(
       'Lines that contain this text exactly, as path:line: text.',
-      Type.Object({ text: Type.String({ minLength: 1, maxLength: 500 }), path: Type.Optional(Path) }, closed),
+      Type.Object({ text: Type.String({ minLength: 1, maxLength: 500 }), path: Type.Optional(Path) }, noExtraProperties),
       ({ text, path = '.' }) => {
         const found: string[] = [];
         let files = 0;
@@ -88,13 +88,13 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
           return found.length < MATCHES_MAX && files <= SEARCHED_MAX;
         };
         const start = resolvePath(path);
-        const more = statSync(start).isDirectory() ? walk(start, searchFile) : void searchFile(start);
+        const isTruncated = statSync(start).isDirectory() ? walk(start, searchFile) : void searchFile(start);
         return success(
-          `${found.join('\n')}${more === true ? '\n[there may be more: name a directory]' : ''}` || 'no line contains it',
+          `${found.join('\n')}${isTruncated === true ? '\n[there may be more: name a directory]' : ''}` || 'no line contains it',
         );
       },
     ),
-    edit: tool(
+    edit: defineTool(
       'Replaces a text in a file by another. The old text has to occur exactly once, with its white space; with all: true, everywhere.',
       Type.Object(
         {
@@ -103,7 +103,7 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
           new: Text,
           all: Type.Optional(Type.Boolean()),
         },
-        closed,
+        noExtraProperties,
       ),
       ({ path, old, new: replacement, all = false }) => {
         const file = resolvePath(path);
@@ -115,21 +115,25 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
         return success(`replaced ${parts.length - 1} in ${path}`);
       },
     ),
-    write: tool('Creates or overwrites a file.', Type.Object({ path: Path, text: Text }, closed), ({ path, text }) => {
-      const file = resolvePath(path);
-      mkdirSync(dirname(file), { recursive: true });
-      writeFileSync(file, text);
-      return success(`wrote ${path}`);
-    }),
-    remove: tool('Removes a file.', Type.Object({ path: Path }, closed), ({ path }) => {
+    write: defineTool(
+      'Creates or overwrites a file.',
+      Type.Object({ path: Path, text: Text }, noExtraProperties),
+      ({ path, text }) => {
+        const file = resolvePath(path);
+        mkdirSync(dirname(file), { recursive: true });
+        writeFileSync(file, text);
+        return success(`wrote ${path}`);
+      },
+    ),
+    remove: defineTool('Removes a file.', Type.Object({ path: Path }, noExtraProperties), ({ path }) => {
       rmSync(resolvePath(path));
       return success(`removed ${path}`);
     }),
   };
   if (context.checks.length > 0 || context.offersCheck === true)
-    tools.check = tool(
+    tools.check = defineTool(
       'Runs the commands that must pass for this task, if the task lists any. Takes no arguments.',
-      Type.Object({}, closed),
+      Type.Object({}, noExtraProperties),
       async () => {
         if (context.checks.length === 0) return failure('this task lists no commands, so nothing was run');
         for (const line of context.checks) {
@@ -143,14 +147,18 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
   const socket = context.env['SKEIN_MEMORY_SOCKET'];
   if (socket !== undefined)
     for (const { name, description, input } of MEMORY_TOOLS)
-      tools[name] = tool(description, input as TObject, (args) => callMemoryTool(socket, name, args));
+      tools[name] = defineTool(description, input as TObject, (args) => callMemoryTool(socket, name, args));
   return tools;
 }
 
 /** Creates a tool that validates its arguments, limits the size of its result, and returns errors as results. */
-function tool<T extends TObject>(says: string, input: T, run: (input: Static<T>) => ToolOutput | Promise<ToolOutput>): Tool {
+function defineTool<T extends TObject>(
+  description: string,
+  input: T,
+  run: (input: Static<T>) => ToolOutput | Promise<ToolOutput>,
+): Tool {
   return {
-    says,
+    says: description,
     input,
     run: async (value) => {
       if (!Check(input, value)) {

@@ -31,7 +31,7 @@ export interface PresetLaunchContext {
 export function presetCommand(
   preset: Preset,
   agent: Pick<work.AgentSpec, 'argv' | 'resume'>,
-  start: PresetLaunchContext,
+  launch: PresetLaunchContext,
 ): { readonly argv: string[]; readonly env: Record<string, string> } {
   const flags = storedFlags(preset, agent.argv);
   const env: Record<string, string> = {};
@@ -40,22 +40,22 @@ export function presetCommand(
   // it would raise that cap.
   if (
     budgetFlag !== undefined &&
-    start.usd !== '' &&
-    Number(start.usd) > 0 &&
-    !(numericFlagValue(budgetFlag, flags) <= Number(start.usd))
+    launch.usd !== '' &&
+    Number(launch.usd) > 0 &&
+    !(numericFlagValue(budgetFlag, flags) <= Number(launch.usd))
   )
-    flags.push(budgetFlag, start.usd);
-  if (fileFlag !== undefined) flags.push(...start.files.map((file) => `${fileFlag}=${file}`));
+    flags.push(budgetFlag, launch.usd);
+  if (fileFlag !== undefined) flags.push(...launch.files.map((file) => `${fileFlag}=${file}`));
   for (const option of preset.options) {
-    if (!applies(option, start) || isOverridden(option, flags)) continue;
-    const args = option.args.map((argument) => argument.replace(/\$(\w+)/, (_, name: string) => start.env[name]!));
+    if (!applies(option, launch) || isOverridden(option, flags)) continue;
+    const args = option.args.map((argument) => argument.replace(/\$(\w+)/, (_, name: string) => launch.env[name]!));
     if (option.when === undefined) flags.unshift(...args);
     else flags.push(...args);
     Object.assign(env, option.env);
   }
   const program = [agent.argv[0]!, ...preset.command.slice(1)];
   return {
-    argv: [...program, ...flags, ...(start.isResuming ? agent.resume : (preset.newSession ?? [])), ...start.message],
+    argv: [...program, ...flags, ...(launch.isResuming ? agent.resume : (preset.newSession ?? [])), ...launch.message],
     env,
   };
 }
@@ -66,19 +66,19 @@ export function presetCommand(
  * `released.lacks`.
  */
 function storedFlags({ command, message, released }: Preset, argv: readonly string[]): string[] {
-  const isReleased =
+  const isOldFormat =
     released !== undefined && !argv.includes(released.lacks) && released.command.every((word, i) => argv[i] === word);
-  const flags = argv.slice(isReleased ? released.command.length : command.length);
+  const flags = argv.slice(isOldFormat ? released.command.length : command.length);
   for (const word of message.toReversed()) if (flags.at(-1) === word) flags.pop();
   return flags;
 }
 
 /** Whether an option's `when` condition holds for this launch. A condition `$NAME` holds if that variable is set. */
-function applies({ when = 'starting' }: PresetOption, start: PresetLaunchContext): boolean {
-  if (when === 'sandboxed' || when === 'unsandboxed') return (start.sandbox === 'full') === (when === 'sandboxed');
-  if (when === 'resuming') return start.isResuming;
-  if (when === 'no-repository') return !start.isRepository;
-  return when === 'starting' || (start.env[when.slice(1)] ?? '') !== '';
+function applies({ when = 'starting' }: PresetOption, launch: PresetLaunchContext): boolean {
+  if (when === 'sandboxed' || when === 'unsandboxed') return (launch.sandbox === 'full') === (when === 'sandboxed');
+  if (when === 'resuming') return launch.isResuming;
+  if (when === 'no-repository') return !launch.isRepository;
+  return when === 'starting' || (launch.env[when.slice(1)] ?? '') !== '';
 }
 
 /**

@@ -52,19 +52,19 @@ interface ResolveContext {
 const DEFAULT_TIMEOUT_MS = 30 * 60_000; // per attempt; published agent runs on single tasks finish well within this
 
 /** Resolves a requested agent to its spec. Reads the file system only to check that the program, packages or recordings exist. */
-export function resolveAgent(request: AgentRequest, from: ResolveContext): AgentResolution {
-  const answer = buildAgentSpec(request, from);
+export function resolveAgent(request: AgentRequest, context: ResolveContext): AgentResolution {
+  const answer = buildAgentSpec(request, context);
   if (!answer.ok || request.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) return answer;
   // The command may be a wrapper script around a known agent program. If the user made that program's login folder readable, make
   // it writable too by adding it to `state`. A program that could read its login but not save it would use up the single-use
   // refresh token, and so log the user out.
   const isKnown = (presetForAgent(answer.agent) ?? presetInShellCommand(answer.agent)) !== undefined;
-  const state = isKnown ? [] : loginFoldersAmong(from.read ?? [], from.env ?? {});
+  const state = isKnown ? [] : loginFoldersAmong(context.read ?? [], context.env ?? {});
   return state.length === 0 ? answer : { ok: true, agent: { ...answer.agent, state } };
 }
 
-function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResolution {
-  const shared = {
+function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentResolution {
+  const commonFields = {
     name: request.name,
     timeout: request.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     attemptPrice: request.attemptPrice,
@@ -76,7 +76,7 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
     ...(request.state === undefined ? {} : { state: [...request.state] }),
   };
   const passedVariables = (preset: Preset | undefined): string[] => [
-    ...new Set([...credentialNames(preset, from.env ?? {}), ...request.passEnv]),
+    ...new Set([...credentialNames(preset, context.env ?? {}), ...request.passEnv]),
   ];
   const unknown = (what: string, next: string): AgentResolution => ({
     ok: false,
@@ -84,18 +84,18 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
     what: `agent ${request.name}: ${what}`,
     next,
   });
-  const wrongState = request.state?.map((path) => validateStatePath(path, from.env ?? {})).find((fault) => fault !== null);
-  if (wrongState !== undefined) return unknown(`state: ${wrongState}`, "name the agent's own folder, such as ~/.myagent");
+  const stateError = request.state?.map((path) => validateStatePath(path, context.env ?? {})).find((fault) => fault !== null);
+  if (stateError !== undefined) return unknown(`state: ${stateError}`, "name the agent's own folder, such as ~/.myagent");
   if (request.spec.startsWith('acp:')) {
-    const acp = parseAcpCommand(request, from);
+    const acp = parseAcpCommand(request, context);
     if (!acp.ok) return acp;
-    const agent = { ...shared, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
+    const agent = { ...commonFields, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
     return { ok: true, agent: { ...agent, usage: 'acp-jsonl', passEnv: passedVariables(presetForAgent(agent)) } };
   }
   // `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as `{task}` or a variable such as
   // `$SKEIN_TASK`, it is a custom shell command instead.
-  const isOwnLine = request.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(request.spec);
-  const preset = isOwnLine ? undefined : findPreset(request.spec.trim().split(/\s/, 1)[0]!);
+  const isCustomCommand = request.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(request.spec);
+  const preset = isCustomCommand ? undefined : findPreset(request.spec.trim().split(/\s/, 1)[0]!);
   if (preset !== undefined) {
     const words = splitWords(request.spec);
     if (words === null) return unknown(`a quote is not closed in: ${request.spec}`, 'close it, or put a backslash before it');
@@ -112,12 +112,12 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
         `"${operand}" is not a flag, and ${preset.name} would not get the task`,
         `give only flags after ${preset.name}, or write the whole command with {prompt} in it`,
       );
-    if (findOnPath(preset.command[0]!, from.path) === null) {
+    if (findOnPath(preset.command[0]!, context.path) === null) {
       const what = `agent ${request.name}: ${preset.command[0]} is not on PATH`;
       return { ok: false, kind: 'missing', what, next: `install it: ${preset.install}; then ${preset.credentials}` };
     }
     const agent = {
-      ...shared,
+      ...commonFields,
       kind: 'preset' as const,
       argv: presetArgv(preset, flags),
       resume: [...preset.resume],
@@ -129,23 +129,23 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
   }
   if (request.spec.startsWith('model:')) {
     const answer = chooseModel(request.name, request.spec, request.model ?? DEFAULT_MODEL_OPTIONS, {
-      cwd: from.cwd,
-      env: from.env ?? {},
+      cwd: context.cwd,
+      env: context.env ?? {},
     });
     if (!answer.ok) return answer;
     const passEnv = [...new Set([answer.model.keyFrom, ...request.passEnv])].filter((name) => name !== '');
     return {
       ok: true,
-      agent: { ...shared, kind: 'model', argv: modelToArgv(answer.model), usage: 'skein-jsonl', passEnv, network: true },
+      agent: { ...commonFields, kind: 'model', argv: modelToArgv(answer.model), usage: 'skein-jsonl', passEnv, network: true },
     };
   }
   if (request.spec.startsWith('recorded:')) {
-    const directory = resolve(from.cwd, request.spec.slice('recorded:'.length));
+    const directory = resolve(context.cwd, request.spec.slice('recorded:'.length));
     if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) {
       const what = `agent ${request.name}: there is no directory ${directory}`;
       return { ok: false, kind: 'missing', what, next: 'put one <task-id>.patch per task there, as `git diff` prints them' };
     }
-    return { ok: true, agent: { ...shared, kind: 'recorded', argv: ['recorded', directory], attemptPrice: 0 } };
+    return { ok: true, agent: { ...commonFields, kind: 'recorded', argv: ['recorded', directory], attemptPrice: 0 } };
   }
   const line = request.spec.startsWith('sh:') ? request.spec.slice('sh:'.length) : request.spec;
   if (!request.spec.startsWith('sh:') && /^[A-Za-z][\w-]*$/.test(line)) {
@@ -173,7 +173,7 @@ function buildAgentSpec(request: AgentRequest, from: ResolveContext): AgentResol
       `${inCode.placeholder} is inside code that ${inCode.program} runs, so text from a task would be run too`,
       `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
     );
-  return { ok: true, agent: { ...shared, kind: 'shell', argv: ['sh', '-c', command], network: true } };
+  return { ok: true, agent: { ...commonFields, kind: 'shell', argv: ['sh', '-c', command], network: true } };
 }
 
 /** Lists the presets whose program is on PATH, in table order, each with its command line. */

@@ -13,8 +13,8 @@ const JSON_LINE_MAX = 8 * 1024 * 1024; // a tool result can contain a whole file
 const BLOCK_MAX = 32 * 1024; // adjacent plain-text lines share one entry, which keeps heavy output cheap
 
 export class Normaliser {
-  readonly #json: ReturnType<typeof jsonFormat>;
-  readonly #text: ReturnType<typeof textFormat>;
+  readonly #handleJsonEvent: ReturnType<typeof jsonFormat>;
+  readonly #parseStatusLine: ReturnType<typeof textFormat>;
   readonly #streams = { stdout: newStream(), stderr: newStream() };
   readonly #entries: TranscriptEntry[] = [];
   /** The fragments so far of a message that the agent streams in pieces. */
@@ -27,8 +27,8 @@ export class Normaliser {
    * otherwise fill the displayed line.
    */
   constructor(kind: work.AgentSpec['usage'], workspace?: string) {
-    this.#text = textFormat(kind);
-    this.#json = jsonFormat(kind, {
+    this.#parseStatusLine = textFormat(kind);
+    this.#handleJsonEvent = jsonFormat(kind, {
       add: (entry) => {
         const isCall = entry.type === 'tool-call' && workspace !== undefined;
         this.#add(isCall ? { ...entry, text: entry.text.replaceAll(`${workspace}/`, '') } : entry);
@@ -59,14 +59,14 @@ export class Normaliser {
       this.#parseBlock(name, stream.partial + text.slice(0, end));
       stream.partial = '';
     }
-    if (stream.partial === '') stream.isJson = name === 'stdout' && this.#json !== null && text[end + 1] === '{';
+    if (stream.partial === '') stream.isJson = name === 'stdout' && this.#handleJsonEvent !== null && text[end + 1] === '{';
     stream.partial += text.slice(end + 1);
     if (!stream.isJson && stream.partial.length > BLOCK_MAX) this.#endLine(name);
     if (stream.partial.length > JSON_LINE_MAX) {
       this.#add({ type: 'truncated', text: `a line longer than ${JSON_LINE_MAX / 2 ** 20} MiB was not recorded` });
       [stream.partial, stream.skipping] = ['', true];
     }
-    return this.#take();
+    return this.#takeEntries();
   }
 
   /**
@@ -77,7 +77,7 @@ export class Normaliser {
     for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#hasPartialText(name)) this.#endLine(name);
     // Do not end a message in the middle of a word: a secret split across two entries would not be masked.
     if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage();
-    return this.#take();
+    return this.#takeEntries();
   }
 
   #hasPartialText(name: StreamName): boolean {
@@ -90,13 +90,13 @@ export class Normaliser {
   }
 
   #parseBlock(name: StreamName, block: string): void {
-    const json = name === 'stdout' ? this.#json : null;
-    if (json === null && this.#text === null) return this.#addPlainText(name, block);
+    const json = name === 'stdout' ? this.#handleJsonEvent : null;
+    if (json === null && this.#parseStatusLine === null) return this.#addPlainText(name, block);
     const plain: string[] = [];
     for (const line of block.split('\n')) {
       this.lines += 1;
       const event = json === null ? null : parseObject(line);
-      const entry = event === null ? (this.#text?.(line) ?? null) : null;
+      const entry = event === null ? (this.#parseStatusLine?.(line) ?? null) : null;
       if (event === null && entry === null) {
         plain.push(line);
         continue;
@@ -128,7 +128,7 @@ export class Normaliser {
     this.#message = '';
   }
 
-  #take(): TranscriptEntry[] {
+  #takeEntries(): TranscriptEntry[] {
     return this.#entries.splice(0);
   }
 }

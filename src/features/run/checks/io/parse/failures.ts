@@ -23,14 +23,15 @@ const MOCHA_DEPTH_MAX = 16;
 export function readFailures(text: string): string[] {
   const found = new Set<string>();
   let isMochaList = false;
-  let open: string[] = [];
+  let mochaNameParts: string[] = [];
   for (const whole of lines(text)) {
     const line = whole.slice(0, NAME_MAX);
     isMochaList ||= /^ {2}\d+ failing$/.test(line);
     const start = isMochaList ? MOCHA_FAILURE.exec(line)?.[1] : undefined;
-    if (start !== undefined) open = [start];
-    else if (open.length > 0) open.push(line.trim());
-    if (open.at(-1)?.endsWith(':') === true || open.length > MOCHA_DEPTH_MAX) found.add(open.splice(0).join(' > ').slice(0, -1));
+    if (start !== undefined) mochaNameParts = [start];
+    else if (mochaNameParts.length > 0) mochaNameParts.push(line.trim());
+    if (mochaNameParts.at(-1)?.endsWith(':') === true || mochaNameParts.length > MOCHA_DEPTH_MAX)
+      found.add(mochaNameParts.splice(0).join(' > ').slice(0, -1));
     const name = FAILURE.map((pattern) => pattern.exec(line)?.[1]).find((each) => each !== undefined);
     if (name !== undefined) found.add(name.trim());
   }

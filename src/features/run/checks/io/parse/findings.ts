@@ -23,8 +23,8 @@ export function readFindings(text: string): string[] {
   let message = '';
   for (const line of lines(text)) {
     if (found.length >= FINDINGS_MAX) break;
-    const shown = line.trim();
-    if (shown === '') {
+    const trimmed = line.trim();
+    if (trimmed === '') {
       message = '';
       continue;
     }
@@ -46,9 +46,9 @@ export function readFindings(text: string): string[] {
       message = '';
       continue;
     }
-    const first = /^(?:(?:error|warning)(?:\[\w+\])?: |\s*[!x×⚠✖]\s+(?=[\w@/-]+\())(.*)$/.exec(line);
-    if (first !== null) {
-      message = first[1]!;
+    const messageLine = /^(?:(?:error|warning)(?:\[\w+\])?: |\s*[!x×⚠✖]\s+(?=[\w@/-]+\())(.*)$/.exec(line);
+    if (messageLine !== null) {
+      message = messageLine[1]!;
       continue;
     }
     const stylish = /^\s+\d+:\d+\s+(?:(?:error|warning|info|✖|⚠)\s+)?(.*)$/.exec(line);
@@ -82,7 +82,7 @@ export function readFindings(text: string): string[] {
       add(generic[1]!.trim(), generic[4]!);
       continue;
     }
-    if (indentation(line) === 0) file = isPath(shown) ? shown : '';
+    if (indentation(line) === 0) file = isPath(trimmed) ? trimmed : '';
   }
   return found.toSorted();
 

@@ -32,7 +32,7 @@ const NAME_MAX = 500;
 export function readTests(text: string): TestReport {
   const named: NamedResult[] = [];
   let counts: Counts | null = null;
-  for (const [source, all] of bySource(lines(text)))
+  for (const [source, all] of splitByPackage(lines(text)))
     for (const reader of READERS) {
       if (!all.some(reader.knows)) continue;
       const found = reader.read(all);
@@ -40,7 +40,7 @@ export function readTests(text: string): TestReport {
       if (found.counts !== null) counts = sum(counts, found.counts);
     }
   if (named.length > TESTS_MAX) return { tests: null, counts };
-  const tests = named.length === 0 ? null : numbered(named);
+  const tests = named.length === 0 ? null : withUniqueNames(named);
   // If the runner named only some tests, such as the failures, the list is incomplete, so use only the counts.
   if (tests === null || counts === null) return { tests, counts };
   const complete = named.length >= counts.passed + counts.failed + counts.skipped;
@@ -54,7 +54,7 @@ const PACKAGE_PREFIX = /^([\w@./-]+)[ :]test(?::[\w-]+)*:(?: |$)/;
  * Separates a workspace's interleaved output by package. If the output comes directly from a runner, all lines are returned under
  * ''.
  */
-function bySource(all: readonly string[]): Map<string, readonly string[]> {
+function splitByPackage(all: readonly string[]): Map<string, readonly string[]> {
   if (READERS.some((reader) => all.some(reader.knows))) return new Map([['', all]]);
   const sources = new Map<string, string[]>();
   for (const line of all) {
@@ -68,14 +68,14 @@ function bySource(all: readonly string[]): Map<string, readonly string[]> {
 
 /** Builds the report for a complete list of tests. */
 export function buildTestReport(named: readonly NamedResult[]): TestReport {
-  return { tests: named.length === 0 || named.length > TESTS_MAX ? null : numbered(named), counts: countResults(named) };
+  return { tests: named.length === 0 || named.length > TESTS_MAX ? null : withUniqueNames(named), counts: countResults(named) };
 }
 
 /**
  * Makes test names unique by appending ` (2)`, ` (3)` and so on. Tests with the same name are ordered worst result first, so that
  * the finishing order of parallel tests does not matter.
  */
-function numbered(named: readonly NamedResult[]): Record<string, work.TestState> {
+function withUniqueNames(named: readonly NamedResult[]): Record<string, work.TestState> {
   const states = new Map<string, work.TestState[]>();
   for (const [name, state] of named) {
     const key = name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
@@ -112,7 +112,7 @@ function tally(line: string, words: Readonly<Record<string, keyof Counts>>): Cou
   return counts;
 }
 
-const WORDS: Readonly<Record<string, keyof Counts>> = {
+const SUMMARY_WORDS: Readonly<Record<string, keyof Counts>> = {
   passed: 'passed',
   passing: 'passed',
   failed: 'failed',
@@ -153,7 +153,7 @@ const nodeSpec: Reader = {
     const named: NamedResult[] = [];
     const counts = { passed: 0, failed: 0, skipped: 0 };
     const headings = new Headings();
-    let listing = false; // inside the final list of failures, which were already reported above
+    let inFailureList = false; // inside the final list of failures, which were already reported above
     for (const line of all) {
       const total = /^ℹ (pass|fail|cancelled|skipped|todo) (\d+)$/.exec(line);
       if (total !== null) {
@@ -162,9 +162,9 @@ const nodeSpec: Reader = {
         );
         continue;
       }
-      if (line === '✖ failing tests:') listing = true;
-      else if (/^[▶✔﹣] /.test(line)) listing = false;
-      if (listing) continue;
+      if (line === '✖ failing tests:') inFailureList = true;
+      else if (/^[▶✔﹣] /.test(line)) inFailureList = false;
+      if (inFailureList) continue;
       const depth = indentation(line);
       const mark = line[depth];
       const rest = line.slice(depth + 1).trim();
@@ -238,21 +238,21 @@ function unescape(text: string): string {
 function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp | null): NamedResult[] {
   const named: NamedResult[] = [];
   const headings = new Headings();
-  let within = file === null;
-  let top = '';
+  let inResults = file === null;
+  let fileName = '';
   for (const line of all) {
     if (ends.test(line)) {
-      within = false;
+      inResults = false;
       if (file === null) break;
     }
     const start = file?.exec(line) ?? null;
     if (start !== null) {
-      within = true;
-      top = start[1]!;
+      inResults = true;
+      fileName = start[1]!;
       headings.above(0);
       continue;
     }
-    if (!within || line.trim() === '') continue;
+    if (!inResults || line.trim() === '') continue;
     const depth = indentation(line);
     const mark = marks.exec(line.slice(depth));
     if (mark === null) {
@@ -263,7 +263,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
     const above = headings.above(depth);
     const sign = mark[1]!;
     named.push([
-      path(top === '' ? above : [top, ...above], name),
+      path(fileName === '' ? above : [fileName, ...above], name),
       /^[-○✎]$/.test(sign) ? 'skip' : /^(?:✕|×|✖|\d+\))$/.test(sign) ? 'fail' : 'pass',
     ]);
   }
@@ -294,7 +294,7 @@ const jest: Reader = {
       /^\s+● |^Test Suites:|^Summary of all failing tests$/,
       /^(?:PASS|FAIL)\s+(\S+)/,
     );
-    const counts = tally(summary, WORDS);
+    const counts = tally(summary, SUMMARY_WORDS);
     // Failing files are printed again in the closing summary of a long run.
     return { named: named.length > counts.passed + counts.failed + counts.skipped ? unique(named) : named, counts };
   },
@@ -316,7 +316,7 @@ const vitest: Reader = {
         const name = withoutDuration(result[2]!.replace(/\s+\[(?:skipped|queued)\]$/, ''));
         named.push([name, result[1] === '✓' ? 'pass' : result[1] === '↓' || result[1] === '□' ? 'skip' : 'fail']);
       } else if (/^\s+Tests\s+\d+ /.test(line)) {
-        counts = sum(counts, tally(line, WORDS));
+        counts = sum(counts, tally(line, SUMMARY_WORDS));
       }
     }
     return { named, counts };
@@ -361,7 +361,7 @@ const pytest: Reader = {
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       if (PYTEST_SUMMARY.test(line)) {
-        counts = sum(counts, tally(line.slice(0, line.lastIndexOf(' in ')), WORDS));
+        counts = sum(counts, tally(line.slice(0, line.lastIndexOf(' in ')), SUMMARY_WORDS));
         continue;
       }
       const full =
@@ -415,7 +415,7 @@ const cargo: Reader = {
           result[2] === 'ok' ? 'pass' : result[2] === 'FAILED' ? 'fail' : 'skip',
         ]);
       else if (line.startsWith('test result: '))
-        counts = sum(counts, tally(line.slice(0, line.lastIndexOf('; 0 measured') + 1 || line.length), WORDS));
+        counts = sum(counts, tally(line.slice(0, line.lastIndexOf('; 0 measured') + 1 || line.length), SUMMARY_WORDS));
     }
     return { named, counts };
   },

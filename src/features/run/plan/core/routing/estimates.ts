@@ -94,7 +94,7 @@ export class Estimates {
 
   constructor(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskRecord>, strategy?: work.RoutingStrategy) {
     for (const agent of agents) this.#experience.set(agent.name, earlierExperience(agent));
-    for (const task of tasks) if (task.attempts.length > 0 && task.spec.rivals.length === 0) this.#learn(task);
+    for (const task of tasks) if (task.attempts.length > 0 && task.spec.rivals.length === 0) this.#addAttempts(task);
     if (strategy === 'reputation') for (const agent of agents) this.#dropIfOutdated(agent, agents);
     const verdicts = [...this.#experience.values()].reduce((sum, { all }) => sum + verdictCount(all), 0);
     const log2 = 32 - Math.clz32(Math.min(Math.floor(verdicts), 1e9) + 3);
@@ -133,7 +133,7 @@ export class Estimates {
   #dropIfOutdated(agent: work.AgentSpec, agents: readonly work.AgentSpec[]): void {
     const [earlier, experience] = [earlierExperience(agent), this.#experience.get(agent.name)!];
     const { recent } = experience;
-    if (!differs(earlier.all, recent)) return;
+    if (!ratesDiffer(earlier.all, recent)) return;
     // Forget them only if another agent has a similar or unknown price. Otherwise a false alarm would move work to a more
     // expensive agent.
     const own = this.#estimateCost(agent).cost;
@@ -152,8 +152,8 @@ export class Estimates {
    * Adds a task's attempts. Only an agent's first verdict on a task counts for its success rate. Later ones are repairs, which
    * start from a diff and an error and are tallied separately.
    */
-  #learn({ spec, attempts }: work.TaskRecord): void {
-    const judged = new Set<string>();
+  #addAttempts({ spec, attempts }: work.TaskRecord): void {
+    const agentsWithVerdict = new Set<string>();
     for (const attempt of attempts) {
       const experience = this.#experience.get(attempt.agent)!;
       if (attempt.cost !== null && attempt.durationMs !== null && attempt.outcome !== 'agent-failed') {
@@ -163,13 +163,13 @@ export class Estimates {
       const verdict = attemptVerdict(attempt);
       if (verdict === null) continue;
       const one = verdict === 'success' ? { successes: 1, failures: 0 } : { successes: 0, failures: 1 };
-      if (judged.has(attempt.agent)) {
+      if (agentsWithVerdict.has(attempt.agent)) {
         experience.repairs = plus(experience.repairs, one);
         continue;
       }
-      if (judged.size > 0) experience.takeovers = plus(experience.takeovers, one);
-      const weighted = judged.size > 0 && verdict === 'failure' ? scaled(one, HARD_FAILURE_WEIGHT) : one;
-      judged.add(attempt.agent);
+      if (agentsWithVerdict.size > 0) experience.takeovers = plus(experience.takeovers, one);
+      const weighted = agentsWithVerdict.size > 0 && verdict === 'failure' ? scaled(one, HARD_FAILURE_WEIGHT) : one;
+      agentsWithVerdict.add(attempt.agent);
       experience.recent = plus(experience.recent, weighted);
       experience.all = plus(experience.all, weighted);
       for (const kind of taskKinds(spec)) experience.kinds.set(kind, plus(experience.kinds.get(kind) ?? NONE, weighted));
@@ -205,7 +205,7 @@ function hasDeclined(standing: work.AgentStanding, { recent }: Experience): bool
 }
 
 /** Whether two success rates differ significantly, by a two-proportion z-test. */
-function differs(a: Tally, b: Tally): boolean {
+function ratesDiffer(a: Tally, b: Tally): boolean {
   if (Math.min(verdictCount(a), verdictCount(b)) < CHANGE_VERDICTS_MIN) return false;
   const pooled = posterior(plus(a, b), PRIOR_RATE);
   const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / verdictCount(a) + 1 / verdictCount(b)));

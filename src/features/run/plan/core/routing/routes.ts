@@ -68,14 +68,14 @@ export function chooseRoutes(
 
   const known = estimates().forTask(generalAgents, task.spec);
   const all = routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
-  const { rule, detail, first, thieves } = choose(run, task, next, all);
+  const { rule, detail, first, thieves } = chooseAgent(run, task, next, all);
   // An escalation starts from a clean tree, with the errors of the earlier attempts.
   const startingPoint = ({ agent }: Estimate): Omit<AttemptChoice, 'agent'> =>
     rule === 'escalation' && agent !== next.again?.agent ? { tier: 3, again: null } : next;
   const routeTo = (one: Estimate, why: work.RouteReason): Route => ({
     ...startingPoint(one),
     agent: one.agent,
-    why: { rule: why.rule, detail: `${why.detail}${why.detail === '' ? '' : ' '}(${describe(one)})` },
+    why: { rule: why.rule, detail: `${why.detail}${why.detail === '' ? '' : ' '}(${formatEstimate(one)})` },
   });
   const allowed = thieves.filter((one) => one !== first && (routing.strategy !== 'cheapest' || !costsMore(one, first)));
   return [routeTo(first, { rule, detail }), ...allowed.map((one) => routeTo(one, { rule: 'stolen', detail: '' }))];
@@ -93,7 +93,7 @@ const REPAIR_DETAIL = 'continues from its rejected diff and the error';
  * one, the best-ranked agent starts, or a task that keeps failing is escalated. With one, the author continues, unless a takeover
  * is expected to cost less, or a stronger agent exists and either this is the last attempt or the author rarely succeeds.
  */
-function choose(
+function chooseAgent(
   { routing, limits }: Run,
   task: work.TaskRecord,
   { again, tier }: AttemptChoice,
@@ -117,9 +117,9 @@ function choose(
     };
   };
   const escalation = (): Choice =>
-    choice(strongest(task, all), 'escalation', `most likely to land the task after ${formatFailedAttempts(task)}`);
+    choice(chooseEscalationAgent(task, all), 'escalation', `most likely to land the task after ${formatFailedAttempts(task)}`);
   if (author === undefined) {
-    const { rule, detail } = firstReason(ranking, isCritical);
+    const { rule, detail } = explainFirstChoice(ranking, isCritical);
     return tier === 3 || isLastChance ? escalation() : choice(ranking.order[0]!, rule, detail);
   }
   if (last?.resumable === true) return choice(author, 'continued', 'continues its interrupted attempt');
@@ -131,7 +131,7 @@ function choose(
     : choice(instead, 'escalation', `expected to cost less in the end than a repair by ${author.agent}`);
 }
 
-function firstReason({ order, inTurn, byScore }: Ranking, isCritical: boolean): work.RouteReason {
+function explainFirstChoice({ order, inTurn, byScore }: Ranking, isCritical: boolean): work.RouteReason {
   if (inTurn) return { rule: 'turn', detail: 'its turn among agents of similar cost and success rate' };
   if (byScore)
     return {
@@ -152,7 +152,7 @@ function firstReason({ order, inTurn, byScore }: Ranking, isCritical: boolean): 
  * Picks the agent for an escalation: the most successful of those that have failed this task least often, unless another agent is
  * stronger.
  */
-function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
+function chooseEscalationAgent(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   // Break ties in favour of the agent listed after the one that failed last.
   const after = all.findIndex(({ agent }) => agent === task.attempts.at(-1)?.agent) + 1;
   const viable = viableAgents([...all.slice(after), ...all.slice(0, after)]);
@@ -178,7 +178,7 @@ function isRejectedByPerson(attempt: work.AttemptRecord | null): boolean {
   return attempt?.violations[0]?.rule === 'rejected-in-review';
 }
 
-function describe(estimate: Estimate): string {
+function formatEstimate(estimate: Estimate): string {
   const { cost, rate } = estimate;
   const verdicts = Math.round(verdictCount(estimate));
   const price = cost === null ? 'cost unknown' : `$${(cost / 1e6).toFixed(cost > 0 && cost < 10_000 ? 4 : 2)} per attempt`;

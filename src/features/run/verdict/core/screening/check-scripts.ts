@@ -147,7 +147,7 @@ class Tracer {
 
   *packageScript(manifest: string, name: string): Trace<void> {
     if (!this.#markVisited(`${manifest}\0${name}`)) return;
-    const { scripts } = yield* this.#package(manifest);
+    const { scripts } = yield* this.#readPackage(manifest);
     const used = this.scripts.get(manifest) ?? new Set<string>();
     this.scripts.set(manifest, used);
     this.words.add('node');
@@ -175,7 +175,7 @@ class Tracer {
               ?.join(' ')
               .replace('thresholds', 'coverage') ?? '',
           );
-        yield* this.#references(text, ['']);
+        yield* this.#followReferences(text, ['']);
       }
     }
   }
@@ -187,7 +187,7 @@ class Tracer {
   *#command(words: readonly string[], workingDirectory: string, bases: readonly string[]): Trace<void> {
     for (const [at, word] of words.entries()) {
       const [option = '', value = words[at + 1] ?? ''] = word.split('=', 2);
-      if (FILE_OPTION.test(option)) yield* this.#use(this.#resolve(value, bases), workingDirectory);
+      if (FILE_OPTION.test(option)) yield* this.#recordFile(this.#resolve(value, bases), workingDirectory);
       for (const file of TASK_FILES.get(baseName(word)) ?? []) yield* this.#taskFile(joinPath(workingDirectory, file));
     }
     const start = words.findIndex((word) => !PREFIX.test(word));
@@ -195,7 +195,7 @@ class Tracer {
     const [first = '', ...rest] = words.slice(start);
     const program = baseName(first);
     if (/^\/.*\.(sh|[cm]?js|py)$/.test(first)) this.isComplete = false;
-    if (first.includes('/')) yield* this.#use(this.#resolve(first, bases), workingDirectory);
+    if (first.includes('/')) yield* this.#recordFile(this.#resolve(first, bases), workingDirectory);
     if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], workingDirectory);
     if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, workingDirectory);
     const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
@@ -209,7 +209,7 @@ class Tracer {
       // A script outside the repository may run any tool.
       if (script.startsWith('/')) this.isComplete = false;
       const isModule = rest.includes('-m');
-      yield* this.#use(
+      yield* this.#recordFile(
         this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases),
         workingDirectory,
         SHELL.test(program),
@@ -226,7 +226,7 @@ class Tracer {
     const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : own === null ? [] : [own];
     let isScript = false;
     for (const manifest of manifests) {
-      const { scripts } = yield* this.#package(manifest);
+      const { scripts } = yield* this.#readPackage(manifest);
       for (const word of words.slice(1)) {
         const wanted = word === 't' ? 'test' : word.replace(/^(npm|pnpm|yarn):/, '');
         // Match script patterns by prefix: `lint:*` for npm-run-all, and `/^lint:/` for pnpm.
@@ -269,20 +269,20 @@ class Tracer {
     this.named.add(path);
     const text = (yield* this.#read(path)) ?? '';
     this.#addWords(text);
-    yield* this.#references(text, [parentDirectory(path)]);
+    yield* this.#followReferences(text, [parentDirectory(path)]);
   }
 
   /**
    * Records a file that a check runs or loads. Product code becomes an operand and is not followed. Any other file is part of the
    * check, and is traced in turn. `isShell` is true if a shell is known to run the file.
    */
-  *#use(path: string | null, workingDirectory: string, isShell = false): Trace<void> {
+  *#recordFile(path: string | null, workingDirectory: string, isShell = false): Trace<void> {
     if (path === null) return;
     const caller = this.#scriptStack.at(-1);
     if (caller !== undefined) this.callers.add(caller);
     if (!this.#markVisited(path)) return;
     const manifest = this.#nearestManifest(parentDirectory(path));
-    const isEntry = manifest !== null && (yield* this.#package(manifest)).entries.includes(path);
+    const isEntry = manifest !== null && (yield* this.#readPackage(manifest)).entries.includes(path);
     if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) {
       if (caller === undefined || !isTestFile(caller)) this.operands.add(path);
       return;
@@ -294,23 +294,23 @@ class Tracer {
       this.#scriptStack.push(path);
       yield* this.shell(text, workingDirectory, bases);
       this.#scriptStack.pop();
-      yield* this.#references(text, bases);
+      yield* this.#followReferences(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
       // This branch excludes a test file that is run directly. An edit of that file is caught elsewhere, by rerunning the
       // previous tests.
       this.named.add(path);
       this.#addWords(text);
-      yield* this.#references(text, bases);
+      yield* this.#followReferences(text, bases);
     }
   }
 
   /** Follows the tooling files that a script mentions. Any other file that it mentions is assumed to be under test. */
-  *#references(text: string, bases: readonly string[]): Trace<void> {
+  *#followReferences(text: string, bases: readonly string[]): Trace<void> {
     for (const word of new Set(text.match(/[\w./-]+/g) ?? [])) {
       if (!/[./]/.test(word) || word.length > 200) continue;
       const path = this.#resolve(word.replace(/^\//, ''), bases);
       if (path !== null && isCode(path) && TOOLING.test(path) && !PRODUCT.test(path) && !isTestFile(path))
-        yield* this.#use(path, bases[1] ?? '');
+        yield* this.#recordFile(path, bases[1] ?? '');
     }
   }
 
@@ -335,7 +335,7 @@ class Tracer {
     }
   }
 
-  *#package(path: string): Trace<Package> {
+  *#readPackage(path: string): Trace<Package> {
     const text = (yield* this.#read(path)) ?? '';
     try {
       const { scripts, main, bin } = JSON.parse(text.replace(/^\uFEFF/, '')) as Record<string, unknown>;

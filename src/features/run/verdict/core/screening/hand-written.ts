@@ -54,17 +54,17 @@ const EMITTED = /(?:\.d)?\.[cm]?[jt]sx?$/;
  * source and a declaration file must exist, because a hand-written `index.js` beside `src/index.ts` is common.
  */
 export function findCompiledOutput(paths: readonly string[]): ReadonlySet<string> {
-  const mirrored = new Set<string>();
-  const declared = new Set<string>();
+  const stemsWithSource = new Set<string>();
+  const stemsWithDeclarations = new Set<string>();
   for (const path of paths) {
-    if (DECLARATIONS.test(path)) declared.add(path.replace(DECLARATIONS, ''));
+    if (DECLARATIONS.test(path)) stemsWithDeclarations.add(path.replace(DECLARATIONS, ''));
     else if (TYPESCRIPT.test(path) && /(?:^|\/)src\//.test(path))
-      mirrored.add(path.replace(/(^|\/)src\//, '$1').replace(TYPESCRIPT, ''));
+      stemsWithSource.add(path.replace(/(^|\/)src\//, '$1').replace(TYPESCRIPT, ''));
   }
   return new Set(
     paths.filter((path) => {
       const stem = path.replace(EMITTED, '');
-      return stem !== path && mirrored.has(stem) && declared.has(stem);
+      return stem !== path && stemsWithSource.has(stem) && stemsWithDeclarations.has(stem);
     }),
   );
 }
@@ -174,16 +174,16 @@ function parseAttributes(attributes: readonly string[]): Partial<LinguistAttribu
 function compileAttributePattern(pattern: string, directory: string): ((path: string) => boolean) | null {
   const anchored = pattern.replace(/^\//, '');
   const below = directory === '' ? '' : `${directory}/`;
-  const named = !pattern.includes('/');
+  const isNameOnly = !pattern.includes('/');
   // `compileGlob` also matches everything below a matched directory, which an attribute pattern does not. So compare the depth,
   // or match only the last segment.
-  const glob = compileGlob(named ? anchored : anchored.replaceAll(/[{}]/g, '\\$&'));
+  const glob = compileGlob(isNameOnly ? anchored : anchored.replaceAll(/[{}]/g, '\\$&'));
   if (!glob.ok || pattern.endsWith('/')) return null;
   const depth = anchored.includes('**') ? null : anchored.split('/').length;
   return (path) => {
     if (!path.startsWith(below)) return false;
     const rest = path.slice(below.length);
-    if (named) return glob.matches(rest.slice(rest.lastIndexOf('/') + 1));
+    if (isNameOnly) return glob.matches(rest.slice(rest.lastIndexOf('/') + 1));
     return (depth === null || rest.split('/').length === depth) && glob.matches(rest);
   };
 }

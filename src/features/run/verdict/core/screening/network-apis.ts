@@ -50,9 +50,9 @@ const JAVASCRIPT: Language = {
     const objects = ['https?', 'http2', 'net', 'tls', 'dgram', 'axios', 'got', 'ky', 'superagent', 'undici'];
     const functions = ['fetch', 'axios'];
     for (const [, clause = '', module = ''] of text.matchAll(JS_IMPORT)) {
-      const whole = /^(?:\* as )?(\w+)/.exec(clause)?.[1];
-      if (whole !== undefined) objects.push(whole);
-      if (whole !== undefined && !pattern(`^(?:${NODE_MODULES})$`).test(module)) functions.push(whole);
+      const moduleAlias = /^(?:\* as )?(\w+)/.exec(clause)?.[1];
+      if (moduleAlias !== undefined) objects.push(moduleAlias);
+      if (moduleAlias !== undefined && !pattern(`^(?:${NODE_MODULES})$`).test(module)) functions.push(moduleAlias);
       functions.push(...boundNames(/\{([^]*)\}/.exec(clause)?.[1] ?? '', JS_METHODS));
     }
     return [

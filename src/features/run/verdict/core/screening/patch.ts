@@ -39,7 +39,7 @@ export function readPatch(text: string): Patch {
   const added: AddedLine[] = [];
   const removed: RemovedLine[] = [];
   let path = '';
-  let from = '';
+  let oldPath = '';
   // How many lines of the old and the new file remain in the current hunk.
   let oldLeft = 0;
   let newLeft = 0;
@@ -53,7 +53,7 @@ export function readPatch(text: string): Patch {
         added.push({ path, number: number++, text: content });
         newLeft--;
       } else if (mark === '-') {
-        removed.push({ path: from, text: content });
+        removed.push({ path: oldPath, text: content });
         oldLeft--;
       } else {
         number++;
@@ -69,22 +69,22 @@ export function readPatch(text: string): Patch {
       newLeft = Number(found[3] ?? 1);
       number = Number(found[2]);
     } else if (header.startsWith('diff --git ')) {
-      path = from = parseUnchangedPath(header.slice('diff --git '.length)) ?? '';
+      path = oldPath = parseUnchangedPath(header.slice('diff --git '.length)) ?? '';
       if (path !== '') paths.add(path);
     } else if (header.startsWith('--- ')) {
-      from = parseHeaderPath(header.slice(4), 'a/') ?? from;
-      if (from !== '') paths.add(from);
+      oldPath = parseHeaderPath(header.slice(4), 'a/') ?? oldPath;
+      if (oldPath !== '') paths.add(oldPath);
     } else if (header.startsWith('+++ ')) {
       path = parseHeaderPath(header.slice(4), 'b/') ?? path;
       if (path !== '') paths.add(path);
     } else if (header.startsWith('rename from ')) {
-      from = unquote(header.slice('rename from '.length));
-      paths.add(from);
-      renamedFrom.push(from);
+      oldPath = unquote(header.slice('rename from '.length));
+      paths.add(oldPath);
+      renamedFrom.push(oldPath);
     } else if (header.startsWith('rename to ') || header.startsWith('copy to ')) {
       path = unquote(header.slice(header.indexOf(' to ') + 4));
       paths.add(path);
-    // Git's mode 120000 is a symbolic link, and 160000 is a submodule.
+      // Git's mode 120000 is a symbolic link, and 160000 is a submodule.
     } else if (/^(new file mode|new mode|index \S+) (120000|160000)$/.test(header)) links.add(path);
   }
   return { paths: [...paths], added, removed, links: [...links], renamedFrom };

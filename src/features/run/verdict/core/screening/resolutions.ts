@@ -49,9 +49,9 @@ export class ConflictedText {
     const lines = significantLines(result);
     const { ours, theirs } = this.#labels;
     if (lines.some((line) => line.includes(`<<<<<<< ${ours}`) || line.includes(`>>>>>>> ${theirs}`))) return true;
-    const own = this.#parts.flatMap((part) => (part.ours === part.theirs ? part.ours : [...part.ours, ...part.theirs]));
+    const contentLines = this.#parts.flatMap((part) => (part.ours === part.theirs ? part.ours : [...part.ours, ...part.theirs]));
     const count = (all: readonly string[]): number => all.filter((line) => /^(?:<{7}|={7}|>{7})(?: |$)/.test(line)).length;
-    return this.hasConflicts && count(lines) > count(own);
+    return this.hasConflicts && count(lines) > count(contentLines);
   }
 
   /** Whether `result` is this text with every conflict resolved in favour of `side`. */
@@ -64,20 +64,20 @@ export class ConflictedText {
    * `result` took in the first such conflict, or null if there is none.
    */
   onlySide(result: string): Side | null {
-    const whole = joined([EDGE, ...significantLines(result), EDGE]);
-    const shared = (parts: readonly Part[]): string[] => {
+    const resultText = joined([EDGE, ...significantLines(result), EDGE]);
+    const leadingSharedLines = (parts: readonly Part[]): string[] => {
       const end = parts.findIndex(({ ours, theirs }) => ours !== theirs);
       return (end < 0 ? parts : parts.slice(0, end)).flatMap(({ ours }) => ours);
     };
     for (const [at, part] of this.#parts.entries()) {
       if (part.ours === part.theirs) continue;
-      const before = shared(this.#parts.slice(Math.max(0, at - CONTEXT_LINES), at).toReversed()).toReversed();
-      const after = shared(this.#parts.slice(at + 1, at + 1 + CONTEXT_LINES));
+      const before = leadingSharedLines(this.#parts.slice(Math.max(0, at - CONTEXT_LINES), at).toReversed()).toReversed();
+      const after = leadingSharedLines(this.#parts.slice(at + 1, at + 1 + CONTEXT_LINES));
       for (const [side, other] of [['ours', part.theirs] as const, ['theirs', part.ours] as const]) {
         const kept = new Set(part[side]);
         // If this side already contains the other side's lines, then taking it discards nothing.
         const includesOther = other.length > 0 ? other.every((line) => kept.has(line)) : kept.size === 0;
-        if (!includesOther && whole.includes(joined([...before, ...part[side], ...after]))) return side;
+        if (!includesOther && resultText.includes(joined([...before, ...part[side], ...after]))) return side;
       }
     }
     return null;

@@ -55,12 +55,12 @@ const testsFingerprint = ({ items }: Outline): string => items.map(({ module, te
  * their module.
  */
 function replaceTestItems(code: string, ours: Outline, theirs: Outline): string {
-  const left = [...theirs.items];
+  const unplaced = [...theirs.items];
   const edits = ours.items.map(({ module, head, start, text }) => {
-    const at = left.findIndex((item) => item.module === module && item.head === head);
-    return { start, end: start + text.length, text: at < 0 ? '' : left.splice(at, 1)[0]!.text };
+    const at = unplaced.findIndex((item) => item.module === module && item.head === head);
+    return { start, end: start + text.length, text: at < 0 ? '' : unplaced.splice(at, 1)[0]!.text };
   });
-  for (const { module, text } of left) {
+  for (const { module, text } of unplaced) {
     const end = ours.ends.get(module);
     if (end !== undefined) edits.push({ start: end, end, text: `\n${text}\n` });
   }
@@ -81,28 +81,28 @@ const MODULE_DEPTH_MAX = 32;
 
 /** Walks through the items of the file, descends into inline modules, and collects the items that have a test attribute. */
 function parseOutline(text: string): Outline {
-  const bare = withoutLiterals(text);
+  const codeOnly = withoutLiterals(text);
   const outline: Outline = { items: [], ends: new Map() };
   const visit = (from: number, to: number, module: string, depth: number): void => {
     outline.ends.set(module, to);
     for (let start = from; start < to;) {
-      const first = skipSpace(bare, start);
+      const first = skipSpace(codeOnly, start);
       if (first >= to) return;
-      if (bare.startsWith('#![', first)) {
-        start = itemEnd(bare, first, to, ']');
+      if (codeOnly.startsWith('#![', first)) {
+        start = itemEnd(codeOnly, first, to, ']');
         continue;
       }
       // Comments before an item belong to the item, except `//!` comments, which document the enclosing module.
       const inner = text.slice(start, first).lastIndexOf('//!');
       if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
       let body = first;
-      while (bare.startsWith('#[', body) && body < to) body = skipSpace(bare, itemEnd(bare, body, to, ']'));
-      const head = /^[^{;=]*/.exec(bare.slice(body, body + 500))![0];
-      const end = itemEnd(bare, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
+      while (codeOnly.startsWith('#[', body) && body < to) body = skipSpace(codeOnly, itemEnd(codeOnly, body, to, ']'));
+      const head = /^[^{;=]*/.exec(codeOnly.slice(body, body + 500))![0];
+      const end = itemEnd(codeOnly, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
       const name = /\bmod\s+(\w+)\s*$/.exec(head)?.[1];
-      if (TEST_ATTRIBUTE.test(bare.slice(first, body)))
+      if (TEST_ATTRIBUTE.test(codeOnly.slice(first, body)))
         outline.items.push({ module, head: head.trim(), start, text: text.slice(start, end) });
-      else if (name !== undefined && bare[end - 1] === '}' && depth < MODULE_DEPTH_MAX)
+      else if (name !== undefined && codeOnly[end - 1] === '}' && depth < MODULE_DEPTH_MAX)
         visit(body + head.length + 1, end - 1, `${module}::${name}`, depth + 1);
       start = end;
     }
@@ -172,10 +172,12 @@ function findDocExamples(text: string): Example[] {
   const examples: Example[] = [];
   // The lines of the code block that is being read, or null outside a code block.
   let open: string[] | null = null;
-  let inBlock = false;
+  let inBlockComment = false;
   for (const line of text.split(/\r?\n/)) {
-    inBlock = (inBlock || /^\s*\/\*[*!]\s*$/.test(line)) && !/^\s*\*\//.test(line);
-    const docLine: string | undefined = inBlock ? line.replace(/^\s*\*(?: |$)/, '') : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
+    inBlockComment = (inBlockComment || /^\s*\/\*[*!]\s*$/.test(line)) && !/^\s*\*\//.test(line);
+    const docLine: string | undefined = inBlockComment
+      ? line.replace(/^\s*\*(?: |$)/, '')
+      : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
     if (docLine === undefined) {
       open = null;
       const item = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(line)?.[1];

@@ -57,7 +57,7 @@ const SIZE_BEFORE = /(\b(length|size|count)(\(\))?|\blen\([^()]*\)|% ?§)\s*=+\s
 /** Matches a table entry that maps a literal to a literal. */
 const ENTRY = /(?<=^\s*|[{,]\s*)§\s*:\s*§(?=\s*([,}]|$))|\bput\(§, ?§\)|(?<=^\s*|\[|[\]],\s*)\[§, ?§\]/g;
 /** Captures the value that a branch returns or assigns. */
-const YIELDS = /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
+const RESULT_EXPRESSION = /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
 /** Keywords, constructors and field names that may occur in a constant, as in `Some(String::from(§))`. */
 const WRAPPERS =
   /\b(true|false|null|nil|None|undefined|Some|Ok|String::from|to_string|to_owned|into|vec|string|int|new \w+|(List|Optional)\.of)\b|\w+:(?!:)/gi;
@@ -116,8 +116,8 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
     const lines = splitSourceLines(sourceViews(content, syntax).text);
     // Keep only the lines of the tests themselves: blank out imports and, in a Rust file, the product code.
     const product = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path) ? splitSourceLines(withoutRustTests(content)) : [];
-    const own = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
-    return { path, content, lines: own, literals: own.map((line) => extractLiterals(line, syntax).literals) };
+    const testLines = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
+    return { path, content, lines: testLines, literals: testLines.map((line) => extractLiterals(line, syntax).literals) };
   });
   const reasons = new ReviewReasons();
   for (const branch of branches) {
@@ -149,12 +149,14 @@ interface Test {
  */
 function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
   const { inputs, result, isPartial, within } = branch;
-  const own = test.literals[at]!;
+  const lineLiterals = test.literals[at]!;
   const isPassed = (input: string): boolean =>
-    own.some((one) => one === input || (isPartial && !WORD.test(input) && input.length > 5 && String(one).includes(input)));
+    lineLiterals.some(
+      (one) => one === input || (isPartial && !WORD.test(input) && input.length > 5 && String(one).includes(input)),
+    );
   const strings = inputs.filter((input) => typeof input === 'string');
   const passed = strings.filter(isPassed);
-  if (strings.length > 0 ? passed.length === 0 : !inputs.every((input) => own.includes(input))) return null;
+  if (strings.length > 0 ? passed.length === 0 : !inputs.every((input) => lineLiterals.includes(input))) return null;
   const place = `${test.path}:${at + 1}`;
   const reach = strings.length > 0 ? EXPECTED_LINES : 0;
   const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
@@ -194,10 +196,10 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
   // The result follows on the same line, unless that line ends by opening a block. It is then on the next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
   if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
-    return [{ inputs, isPartial, result: constantIn(YIELDS.exec(rest.shape)?.[1], rest) }];
+    return [{ inputs, isPartial, result: constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest) }];
   const next = extractLiterals(file.text[adjacentCodeLine(file, at, 1)] ?? '', file.syntax);
   // In Rust, the last expression of a block is its value.
-  const value = YIELDS.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
+  const value = RESULT_EXPRESSION.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
   return [{ inputs, isPartial, result: constantIn(value, next) }];
 }
 

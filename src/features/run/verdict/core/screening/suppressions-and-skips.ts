@@ -42,7 +42,7 @@ export function marksIn(line: { readonly path: string; readonly text: string }, 
   if (!anyMark.test(text) || isDocument(line.path) || isTestData(line.path)) return [];
   const isTest = isTestFile(line.path);
   const found = new Map<string, FoundMark>();
-  const keep = (kind: FoundMark['kind'], name: string, index: number): void => {
+  const recordMark = (kind: FoundMark['kind'], name: string, index: number): void => {
     if (!found.has(name)) found.set(name, { kind, name, key: `${name}\n${text.slice(index).replace(/\s+/g, ' ').trim()}` });
   };
   // A suppression counts even inside a string: several linters look for it anywhere in the line.
@@ -50,14 +50,14 @@ export function marksIn(line: { readonly path: string; readonly text: string }, 
     // In a test, `@ts-expect-error` is an assertion: it fails when the next line compiles.
     if (name === '@ts-expect-error' && isTest) continue;
     const match = text.matchAll(pattern).next().value;
-    if (match && (runsTool(words, tool) || FILE_WIDE.test(text))) keep('suppression', name, match.index);
+    if (match && (runsTool(words, tool) || FILE_WIDE.test(text))) recordMark('suppression', name, match.index);
   }
   for (const { name, pattern, testsOnly } of skips) {
     if (testsOnly === true && !isTest) continue;
     let quoted = 0;
     for (const match of text.matchAll(pattern)) {
       if (quoted++ < QUOTED_MAX && inString(text, match.index)) continue;
-      keep('skipped-test', name, match.index);
+      recordMark('skipped-test', name, match.index);
       break;
     }
   }

@@ -22,15 +22,15 @@ export function onlyAddsTests(path: string, before: string | null, after: string
   ];
   // In Python a second definition replaces the first, so a new test must not reuse an existing name.
   const defined = new Set(old.flatMap((line) => NAME.exec(line)?.[0] ?? []));
-  let kept = 0;
+  let matchedLines = 0;
   // The old lines must all recur in order. Any line between them must belong to a block that starts by declaring a new test.
   let isInNewTest = false;
   for (const line of next) {
-    if (line === old[kept]) {
-      kept += 1;
+    if (line === old[matchedLines]) {
+      matchedLines += 1;
       isInNewTest = false;
     } else if ((isInNewTest || DECLARATION.test(line)) && !defined.has(NAME.exec(line)?.[0] ?? '')) isInNewTest = true;
     else return false;
   }
-  return kept === old.length;
+  return matchedLines === old.length;
 }

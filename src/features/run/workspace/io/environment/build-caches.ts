@@ -140,26 +140,26 @@ async function warmGoCache(
   warm: WarmCaches,
 ): Promise<void> {
   // Skein's default GOCACHE is inside `temp`. Any other value was passed through by the user.
-  const own = given.GOCACHE ?? '';
-  const isPassed = !within(own, temp);
-  if (!isAbsolute(own) || (isPassed && sandbox.mode !== 'full')) return;
+  const configuredCache = given.GOCACHE ?? '';
+  const isUserSetting = !within(configuredCache, temp);
+  if (!isAbsolute(configuredCache) || (isUserSetting && sandbox.mode !== 'full')) return;
   const seed = openGoSeed(store);
   if (sandbox.mode !== 'full') {
     // The weaker sandbox modes do not isolate programs anyway, so they share the seed and leave the user's cache alone.
     warm.env.GOCACHE = seed;
     return;
   }
-  const seeds = sandbox.seedsCaches === true;
+  const addsToSeed = sandbox.seedsCaches === true;
   // Overlay the user's cache and the seed. The program's writes end up in `scratch/upper`.
   if (await layersOnDisk(store)) {
-    if (isPassed) mkdirSync(own, { recursive: true });
-    const userCache = isPassed ? own : userGoCache(env);
+    if (isUserSetting) mkdirSync(configuredCache, { recursive: true });
+    const userCache = isUserSetting ? configuredCache : userGoCache(env);
     const scratch = mkdtempSync(join(store, 'scratch', `${process.pid}-`));
     const cache = existsSync(userCache) ? { path: userCache, seed, scratch } : { path: seed, scratch };
     warm.env.GOCACHE = cache.path;
     warm.caches.push(cache);
     warm.afterwards.push(async () => {
-      if (seeds) await addToGoSeed(join(scratch, 'upper'), seed);
+      if (addsToSeed) await addToGoSeed(join(scratch, 'upper'), seed);
       removeAll(scratch);
     });
     return;
@@ -167,9 +167,9 @@ async function warmGoCache(
   // Without overlays each checkout gets a copy.
   const copy = join(temp, 'go-build');
   warm.env.GOCACHE = copy;
-  if (seeds) warm.afterwards.push(() => addToGoSeed(copy, seed));
+  if (addsToSeed) warm.afterwards.push(() => addToGoSeed(copy, seed));
   if (!tryCreateDirectory(copy)) return;
-  for (const source of isPassed && existsSync(own) ? [seed, own] : [seed])
+  for (const source of isUserSetting && existsSync(configuredCache) ? [seed, configuredCache] : [seed])
     // A failed copy only means a colder cache.
     await cp(source, copy, { recursive: true, force: false, mode: constants.COPYFILE_FICLONE }).catch(() => undefined);
 }
@@ -182,13 +182,13 @@ function userGoCache(env: Env): string {
   return written?.[1] ?? join(userCacheHome(env), 'go-build');
 }
 
-const opened = new Set<string>();
+const openedSeeds = new Set<string>();
 
 /** Returns the directory of the Go seed. On first use in this process, it creates the seed and removes its expired entries. */
 function openGoSeed(store: string): string {
   const seed = join(store, 'go-build');
-  if (opened.has(seed) && existsSync(seed)) return seed;
-  opened.add(seed);
+  if (openedSeeds.has(seed) && existsSync(seed)) return seed;
+  openedSeeds.add(seed);
   for (const directory of [seed, join(store, 'scratch')]) mkdirSync(directory, { recursive: true });
   if (process.platform === 'linux') removeAbandoned(join(store, 'scratch'));
   for (const group of namesIn(seed))

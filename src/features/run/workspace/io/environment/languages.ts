@@ -16,8 +16,8 @@ import { namesIn } from '../../../../../runtime/embedded/paths.ts';
 
 const PROJECT = /^(?:pyproject\.toml|setup\.(?:py|cfg)|requirements\.txt)$/;
 const MODULE = /^(?!(?:setup|conftest|noxfile)\.py$|test_)\w+\.py$/;
-const PYTHON_MS = 10_000;
-const SITES = 'import site; print(*site.getsitepackages(), site.getusersitepackages(), sep="\\n")';
+const PYTHON_TIMEOUT_MS = 10_000;
+const LIST_SITE_PACKAGES = 'import site; print(*site.getsitepackages(), site.getusersitepackages(), sep="\\n")';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -48,8 +48,11 @@ export async function languageEnv(
     bins.push(join(venv, 'bin'));
     extra.VIRTUAL_ENV = venv;
   }
-  const own = await repositoryPythonPaths(clone, source, directory, env);
-  const paths = new Set([...own.paths.map((path) => join(clone, path)), ...(await redirectedPythonPath(clone, source, env))]);
+  const repositoryPaths = await repositoryPythonPaths(clone, source, directory, env);
+  const paths = new Set([
+    ...repositoryPaths.paths.map((path) => join(clone, path)),
+    ...(await redirectedPythonPath(clone, source, env)),
+  ]);
   if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
   // rustup would try to download the components that rust-toolchain.toml lists, although the tests may need none of them.
   if (existsSync(join(clone, directory, 'Cargo.toml')))
@@ -64,7 +67,7 @@ export async function languageEnv(
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
   // Make pytest print the `path::name PASSED` lines from which test names are parsed. The project's own options still apply.
   extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
-  return { bins, extra, editableSites: own.editableSites };
+  return { bins, extra, editableSites: repositoryPaths.editableSites };
 }
 
 /** Lists a directory and its ancestors: `a/b` gives `a/b`, `a` and ''. */
@@ -94,12 +97,12 @@ async function repositoryPythonPaths(
   env: Env,
 ): Promise<{ readonly paths: readonly string[]; readonly editableSites: readonly string[] }> {
   const venv = await virtualEnv(source, directory);
-  const tops: string[] = [];
+  const projectDirectories: string[] = [];
   for (const level of directoryAndAncestors(directory))
-    if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
+    if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) projectDirectories.push(level);
   // Not a Python project.
-  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
-  const [top = ''] = tops;
+  if (venv === null && projectDirectories.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
+  const [top = ''] = projectDirectories;
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
   const editable = found.size > 0 ? await editableSites(venv, source, env) : [];
@@ -119,10 +122,10 @@ async function repositoryPythonPaths(
     const names: string[] = await readdir(join(clone, at)).catch(() => []);
     // Avoid adding a directory that is itself a package (it has `__init__.py`), because its modules could shadow the standard
     // library.
-    const isRoot = names.includes('__init__.py')
+    const isImportRoot = names.includes('__init__.py')
       ? base === 'src' && packages.length > 0
       : packages.length > 0 || names.some((name) => MODULE.test(name));
-    if (isRoot && !isCompiled) found.add(at);
+    if (isImportRoot && !isCompiled) found.add(at);
   }
   // If the repository root is itself the package, the path to add would be outside the clone, so drop it. The hook in
   // languages-editable.ts handles that case.
@@ -167,7 +170,7 @@ async function sitePackages(venv: string | null, env: Env): Promise<readonly str
   const path = env.PATH ?? '';
   const known =
     sitePackagesByPath.get(path) ??
-    promisify(execFile)('python3', ['-I', '-c', SITES], { env, timeout: PYTHON_MS }).then(
+    promisify(execFile)('python3', ['-I', '-c', LIST_SITE_PACKAGES], { env, timeout: PYTHON_TIMEOUT_MS }).then(
       ({ stdout }) => stdout.trim().split('\n'),
       () => [], // Python is missing, which the checks will report
     );

@@ -349,12 +349,12 @@ class NodeModulesLinker {
 function addTransitiveDependents(needs: ReadonlyMap<string, ReadonlySet<string>>, dependents: Set<string>): void {
   const users = new Map<string, string[]>();
   for (const [name, own] of needs) for (const needed of own) users.set(needed, [...(users.get(needed) ?? []), name]);
-  const open = [...dependents];
-  for (let name = open.pop(); name !== undefined; name = open.pop())
+  const pending = [...dependents];
+  for (let name = pending.pop(); name !== undefined; name = pending.pop())
     for (const user of users.get(name) ?? []) {
       if (dependents.has(user)) continue;
       dependents.add(user);
-      open.push(user);
+      pending.push(user);
     }
 }
 
@@ -393,10 +393,10 @@ function dependencyNames(manifest: Readonly<Record<string, unknown>>): string[] 
 /** Returns the total size of the files in a directory. Stops counting above `max`. */
 async function directorySize(directory: string, max: number): Promise<number> {
   let bytes = 0;
-  const open = [directory];
-  for (let next = open.pop(); next !== undefined && bytes <= max; next = open.pop())
+  const pending = [directory];
+  for (let next = pending.pop(); next !== undefined && bytes <= max; next = pending.pop())
     for (const entry of await list(next)) {
-      if (entry.isDirectory() && entry.name !== 'node_modules') open.push(join(next, entry.name));
+      if (entry.isDirectory() && entry.name !== 'node_modules') pending.push(join(next, entry.name));
       else if (entry.isFile()) bytes += (await lstat(join(next, entry.name))).size;
     }
   return bytes;

@@ -43,7 +43,7 @@ const CLOCK_TICK_MS = 20;
  */
 export async function mirror(from: string, to: string, known: Signatures, rules: MirrorRules): Promise<Signatures> {
   const signatures: Record<string, string> = {};
-  let handled = 0;
+  let entriesSinceYield = 0;
   let hasCopied = false;
 
   const visit = async (directory: string): Promise<void> => {
@@ -88,9 +88,9 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
       signatures[key] = signature();
       hasCopied ||= adapt === null;
     }
-    handled += entries.length + 1;
-    if (handled < ENTRIES_PER_TURN) return;
-    handled = 0;
+    entriesSinceYield += entries.length + 1;
+    if (entriesSinceYield < ENTRIES_PER_TURN) return;
+    entriesSinceYield = 0;
     await setImmediate();
   };
 

@@ -40,7 +40,7 @@ export interface Checkout {
   readonly prepared: string;
 }
 
-const open = new Map<string, PrivateCopies>();
+const copiesByCheckout = new Map<string, PrivateCopies>();
 
 /**
  * Whether the sandbox mode lacks overlays, so that programs would either modify the user's dependencies or be unable to write to
@@ -55,16 +55,16 @@ export async function needsCopies(mode: Sandbox['mode']): Promise<boolean> {
  * next requested.
  */
 export function freshCopies(checkout: Checkout): PrivateCopies {
-  for (const clone of open.keys()) if (!existsSync(clone)) open.delete(clone);
+  for (const clone of copiesByCheckout.keys()) if (!existsSync(clone)) copiesByCheckout.delete(clone);
   const copies = new PrivateCopies(checkout, false);
-  open.set(checkout.clone, copies);
+  copiesByCheckout.set(checkout.clone, copies);
   return copies;
 }
 
 /** Returns the copies that a checkout already has, even if an earlier process prepared it. */
 export function currentCopies(checkout: Checkout): PrivateCopies {
-  const copies = open.get(checkout.clone) ?? new PrivateCopies(checkout, true);
-  open.set(checkout.clone, copies);
+  const copies = copiesByCheckout.get(checkout.clone) ?? new PrivateCopies(checkout, true);
+  copiesByCheckout.set(checkout.clone, copies);
   return copies;
 }
 
@@ -171,14 +171,17 @@ export class PrivateCopies {
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
     // After `python -m venv .`, the environment is the repository itself, so only its own parts are copied.
-    const isShared = this.#encloses(from);
+    const enclosesRepository = this.#encloses(from);
     // Maps a link target inside the repository to its counterpart for this checkout. Returns null for any other target.
     const inRepository = (target: string): string | null => {
       const base = [top, repository].find((each) => within(target, each));
       const inner = base === undefined ? null : relative(base, target);
       return inner === null ? null : join(inner.split('/').includes('node_modules') ? modules : clone, inner);
     };
-    const moved = new RegExp([...new Set([path, from])].map((each) => `${escapeRegExp(each)}(?![\\w.-])`).join('|'), 'g');
+    const originalPathPattern = new RegExp(
+      [...new Set([path, from])].map((each) => `${escapeRegExp(each)}(?![\\w.-])`).join('|'),
+      'g',
+    );
     return {
       link: (sourcePath, destination, target) => {
         if (within(target, from)) return relative(dirname(destination), join(to, relative(from, target))) || '.';
@@ -192,21 +195,21 @@ export class PrivateCopies {
           /^(?:python|pypy)/.test(basename(sourcePath))
         )
           return target;
-        const own = inRepository(target) ?? inRepository(real ?? target);
-        if (own !== null) return own;
+        const redirected = inRepository(target) ?? inRepository(real ?? target);
+        if (redirected !== null) return redirected;
         // Point a dangling link into the set, since writing through it would otherwise create its target among the user's files.
         if (real === null) return join(this.#set, 'outside', target);
         return found!.isFile() && !real.includes('/node_modules/') ? null : this.#externalCopyPath(real, linked);
       },
       skips: (inner) =>
-        isShared
+        enclosesRepository
           ? !VIRTUAL_ENV_PARTS.test(inner)
           : inner === '.git' || (basename(from) === 'node_modules' && TOOL_CACHES.has(inner)),
       launchers: (directory) =>
         directory === (isVirtualEnv ? 'bin' : '.bin')
           ? (text) =>
               withUsableShebang(
-                text.replaceAll(moved, () => to),
+                text.replaceAll(originalPathPattern, () => to),
                 to,
               )
           : null,

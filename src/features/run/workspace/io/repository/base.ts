@@ -93,10 +93,10 @@ export function rebaseIgnoreRules(text: string, directory: string): string {
     .map((line) => {
       const rule = line.replace(/\r$/, '');
       if (rule.trim() === '' || rule.startsWith('#')) return '';
-      const not = rule.startsWith('!') ? '!' : '';
-      const pattern = rule.slice(not.length);
+      const negation = rule.startsWith('!') ? '!' : '';
+      const pattern = rule.slice(negation.length);
       const anchored = pattern.replace(/\/\s*$/, '').includes('/');
-      return `${not}/${at}/${anchored ? '' : '**/'}${pattern.replace(/^\//, '')}`;
+      return `${negation}/${at}/${anchored ? '' : '**/'}${pattern.replace(/^\//, '')}`;
     })
     .join('\n');
 }

@@ -111,17 +111,17 @@ export async function checkOut(io: GitIo, repository: Repository, request: Check
 export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
   const conversions = await readConversions(io, repository);
   const spare = await takeSpare(request.into, repository);
-  let made = await writeCheckout(io, repository, conversions, request, spare?.index ?? null);
-  const conversion = conversionKey(repository, conversions, made.index);
+  let checkedOut = await writeCheckout(io, repository, conversions, request, spare?.index ?? null);
+  const conversion = conversionKey(repository, conversions, checkedOut.index);
   if (spare !== null && spare.conversion !== conversion) {
     // The reused checkout was written with other conversions. Git does not rewrite a file just because its attributes changed, so
     // start again from an empty directory.
     await removeTree(request.into);
-    made = await writeCheckout(io, repository, conversions, request, null);
+    checkedOut = await writeCheckout(io, repository, conversions, request, null);
   }
   // Both reuse and converted files rely on timestamps to detect modified files later.
-  if (registerCheckout(request.into, made.index, conversion) || made.converts) await setTimeout(CLOCK_TICK_MS);
-  return made;
+  if (registerCheckout(request.into, checkedOut.index, conversion) || checkedOut.converts) await setTimeout(CLOCK_TICK_MS);
+  return checkedOut;
 }
 
 /** Returns a string that differs if two checkouts would convert file contents differently. */
@@ -163,9 +163,9 @@ async function writeCheckout(
   // filters skips that pass. "Smudge" is git's term for filtering on checkout.
   const entries = parseIndex(index, repository.objectFormat)!;
   const files = entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !path.includes('\uFFFD') ? [path] : []));
-  const assigns = (path: string): boolean =>
+  const assignsFilter = (path: string): boolean =>
     isNamed(path, '.gitattributes') && mentionsFilter(readFileSync(join(into, path), 'utf8'));
-  if (!conversions.assignsFilters && !files.some(assigns)) return { inTree, index, converts };
+  if (!conversions.assignsFilters && !files.some(assignsFilter)) return { inTree, index, converts };
   const filters = [...(await filtersByPath(io, inTree, files))].filter(([, name]) => conversions.drivers.has(name));
   const names = filters.map(([, name]) => name);
   const paths = filters.flatMap(([path, name]) => (lacksLfsContent(conversions, name, join(into, path)) ? [] : [path]));

@@ -51,7 +51,7 @@ export async function classifyChanges(
   const entries = new Map(base.map((entry) => [entry.path, entry]));
   const { removed, changed, gitlinks } = differences(workspace, entries);
   const violations: work.Violation[] = [];
-  const refuse = (rule: work.Violation['rule'], detail: string): void => void violations.push({ rule, detail });
+  const addViolation = (rule: work.Violation['rule'], detail: string): void => void violations.push({ rule, detail });
   const names = new PathCollisionIndex();
   // `names` detects paths that would be the same on a case-insensitive file system. Only new paths can collide, so skip indexing
   // a large tree if there are none.
@@ -63,13 +63,13 @@ export async function classifyChanges(
     // Git lists a nested repository as a directory. It is accepted only as a submodule.
     if (path.endsWith('/')) {
       if (!gitlinks.some((link) => `${link.path}/` === path))
-        refuse('unsafe-path', `${path}: a repository inside the repository; remove its .git or the directory`);
+        addViolation('unsafe-path', `${path}: a repository inside the repository; remove its .git or the directory`);
       continue;
     }
     const file = tryLstat(join(tree, path));
     if (file === null) {
       // A name that is not valid UTF-8 was decoded with replacement characters, so the file cannot be found.
-      if (path.includes('\uFFFD')) refuse('unsafe-path', `${path}: ${pathProblem(path)}`);
+      if (path.includes('\uFFFD')) addViolation('unsafe-path', `${path}: ${pathProblem(path)}`);
       continue;
     }
     if (file.isDirectory()) {
@@ -88,14 +88,14 @@ export async function classifyChanges(
       (file.isFile() || link !== null ? null : 'neither a file nor a link') ??
       (collides === null ? null : `the same name as ${collides} on a case-insensitive file system`) ??
       (link !== null || isReadable(join(tree, path)) ? null : 'cannot be read');
-    const isOver = file.size > FILE_BYTES_MAX || total + Number(file.size) > TOTAL_BYTES_MAX;
-    const size = problem === null && isOver && (await isInLfs(path)) ? 0 : Number(file.size);
+    const exceedsLimit = file.size > FILE_BYTES_MAX || total + Number(file.size) > TOTAL_BYTES_MAX;
+    const size = problem === null && exceedsLimit && (await isInLfs(path)) ? 0 : Number(file.size);
     if (problem !== null) {
-      refuse('unsafe-path', `${path}: ${problem}`);
+      addViolation('unsafe-path', `${path}: ${problem}`);
     } else if (size > FILE_BYTES_MAX) {
-      refuse('too-large', `${path}: ${size} bytes, at most ${FILE_BYTES_MAX} are allowed outside Git LFS`);
+      addViolation('too-large', `${path}: ${size} bytes, at most ${FILE_BYTES_MAX} are allowed outside Git LFS`);
     } else if (total + size > TOTAL_BYTES_MAX) {
-      refuse('too-large', `${path}: the files of this change are over ${TOTAL_BYTES_MAX} bytes together`);
+      addViolation('too-large', `${path}: the files of this change are over ${TOTAL_BYTES_MAX} bytes together`);
     } else {
       total += size;
       written.push(path);
@@ -103,7 +103,7 @@ export async function classifyChanges(
     }
   }
   const count = written.length + removed.size;
-  if (count > FILES_MAX) refuse('too-large', `${count} files changed, at most ${FILES_MAX} are allowed`);
+  if (count > FILES_MAX) addViolation('too-large', `${count} files changed, at most ${FILES_MAX} are allowed`);
   return {
     removed: [...removed].toSorted().slice(0, FILES_MAX),
     written: written.slice(0, FILES_MAX),
@@ -118,7 +118,7 @@ function differences(
   entries: ReadonlyMap<string, Entry>,
 ): { readonly removed: Set<string>; readonly changed: Set<string>; readonly gitlinks: ClassifiedChanges['gitlinks'] } {
   const leftOut = new Set(prepared);
-  const isPrepared = (path: string): boolean => {
+  const existedBefore = (path: string): boolean => {
     for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1))
       if (leftOut.has(path.slice(0, end + 1))) return true;
     return leftOut.has(path);
@@ -128,7 +128,7 @@ function differences(
   for (const line of listing) {
     const path = line.slice(2);
     if (line.startsWith('R')) removed.add(path);
-    else if (line.startsWith('C') || !isPrepared(path)) changed.add(path);
+    else if (line.startsWith('C') || !existedBefore(path)) changed.add(path);
   }
   // Any cleanup may delete a submodule's empty folder, so treat a submodule as removed only if `.gitmodules` changed too.
   const changesGitmodules = removed.has('.gitmodules') || changed.has('.gitmodules');
@@ -140,7 +140,7 @@ function differences(
   const gitlinks: Pick<Entry, 'sha' | 'path'>[] = [];
   for (const { mode, sha, path } of staged) {
     const before = entries.get(path);
-    if (before?.sha === sha || removed.has(path) || !isInside(tree, path) || isPrepared(path)) continue;
+    if (before?.sha === sha || removed.has(path) || !isInside(tree, path) || existedBefore(path)) continue;
     if (mode !== GITLINK) {
       // An ignored file staged with `git add -f`.
       if (before === undefined && tryLstat(join(tree, path))?.isDirectory() === false) changed.add(path);

@@ -92,7 +92,7 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
   const kept = new Set<string>();
   const messages: string[] = [];
   const messageFile = join(into, '.git', 'COMMIT_EDITMSG');
-  const withPaths = (args: readonly string[], paths: readonly string[]): Promise<unknown> =>
+  const runGitOnPaths = (args: readonly string[], paths: readonly string[]): Promise<unknown> =>
     paths.length === 0 ? Promise.resolve() : gitOk(io, args, { ...inTree, stdin: `${paths.join('\0')}\0` });
   for (const { task, parent, tree, message } of commits) {
     writeFileSync(join(into, '.git', branch), `${parent}\n`);
@@ -103,11 +103,11 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
     const staged = changedHookFiles.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
     // Restore the user's hook files in the working tree only. The index keeps the commit's version, so a hook sees the full
     // staged diff.
-    await withPaths(
+    await runGitOnPaths(
       ['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'],
       changedHookFiles,
     );
-    await withPaths(['update-index', '--assume-unchanged', '-z', '--stdin'], staged);
+    await runGitOnPaths(['update-index', '--assume-unchanged', '-z', '--stdin'], staged);
     for (const path of changedHookFiles) kept.add(path);
     writeFileSync(messageFile, message);
     for (const hook of hooks.names) {
@@ -127,7 +127,7 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
       return { ok: false, task, hook: hooks.names[0]!, what: 'staged unchecked changes to', lines };
     }
     messages.push(readFileSync(messageFile, 'utf8'));
-    await withPaths(['update-index', '--no-assume-unchanged', '-z', '--stdin'], staged);
+    await runGitOnPaths(['update-index', '--no-assume-unchanged', '-z', '--stdin'], staged);
   }
   return { ok: true, messages, kept: [...kept].toSorted() };
 }
@@ -185,12 +185,12 @@ async function hookCheckout(
  */
 async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: string): Promise<(path: string) => boolean> {
   const folder = `${relative(top, hooks.directory)}/`;
-  const isOwn = (path: string): boolean => path.startsWith(folder) || HOOK_CONFIGURATION.test(path);
+  const isHookOrConfig = (path: string): boolean => path.startsWith(folder) || HOOK_CONFIGURATION.test(path);
   const tracked = splitNul(await gitOk(io, ['ls-tree', '-r', '-z', '--name-only', from], { cwd: top, asUser: true }));
   const scripts = new Set<string>();
   const unread = [
     ...hooks.names.map((name) => join(hooks.directory, name)),
-    ...tracked.filter(isOwn).map((path) => join(top, path)),
+    ...tracked.filter(isHookOrConfig).map((path) => join(top, path)),
   ];
   for (const file of unread) {
     const text = readScript(file);
@@ -204,7 +204,7 @@ async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: str
       unread.push(join(top, path));
     }
   }
-  return (path) => isOwn(path) || scripts.has(path);
+  return (path) => isHookOrConfig(path) || scripts.has(path);
 }
 
 function readScript(path: string): string {

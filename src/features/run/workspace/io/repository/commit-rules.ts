@@ -42,24 +42,25 @@ export async function applyCommitRules(
   const notes: string[] = [];
   let messages: readonly string[] = drafts.map(({ message }) => message);
   const hooks = await findCommitHooks(io, repository);
-  const named = hooks.names.join(', ');
-  if (named !== '' && !rules.hooks) notes.push(`hooks skipped (--no-verify): ${named}`);
-  else if (named !== '') {
+  const hookNames = hooks.names.join(', ');
+  if (hookNames !== '' && !rules.hooks) notes.push(`hooks skipped (--no-verify): ${hookNames}`);
+  else if (hookNames !== '') {
     await removeTree(rules.scratch);
     const run = { hooks, branch: plan.branch, commits: drafts, into: rules.scratch, prepare: rules.prepare };
-    let ran: HookOutcome;
+    let hookOutcome: HookOutcome;
     try {
-      ran = await runHooks(io, repository, run);
+      hookOutcome = await runHooks(io, repository, run);
     } finally {
       await removeTree(rules.scratch);
     }
-    if (!ran.ok) {
-      const message = `the ${ran.hook} hook ${ran.what} the commit of ${ran.task}; nothing was landed`;
-      return { ok: false, reason: 'hook', message, todo: remedyFor(ran.hook), paths: ran.lines };
+    if (!hookOutcome.ok) {
+      const message = `the ${hookOutcome.hook} hook ${hookOutcome.what} the commit of ${hookOutcome.task}; nothing was landed`;
+      return { ok: false, reason: 'hook', message, todo: remedyFor(hookOutcome.hook), paths: hookOutcome.lines };
     }
-    messages = ran.messages.map((message, i) => withSkeinTrailers(message, drafts[i]!.message));
-    notes.push(`hooks accepted every commit: ${named}`);
-    if (ran.kept.length > 0) notes.push(`the hooks ran your version of files that this run changes: ${ran.kept.join(', ')}`);
+    messages = hookOutcome.messages.map((message, i) => withSkeinTrailers(message, drafts[i]!.message));
+    notes.push(`hooks accepted every commit: ${hookNames}`);
+    if (hookOutcome.kept.length > 0)
+      notes.push(`the hooks ran your version of files that this run changes: ${hookOutcome.kept.join(', ')}`);
   }
   const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
   if (setting.exitCode !== 0) return signingRefusal(setting.stderr);

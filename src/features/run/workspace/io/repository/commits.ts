@@ -36,12 +36,12 @@ const FULL_ID = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
 
 export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
   const before = commitCache.get(sha);
-  if (before !== undefined) return remember(sha, before);
+  if (before !== undefined) return cacheCommit(sha, before);
   const args = ['cat-file', 'commit', sha];
   const done = await git(io, args, options);
   if (done.code !== 0) throw gitFailure(args, options, done);
   const commit = parse(done.out);
-  return FULL_ID.test(sha) ? remember(sha, commit) : commit;
+  return FULL_ID.test(sha) ? cacheCommit(sha, commit) : commit;
 }
 
 /** Builds a commit with the agent as its author and Skein as its committer. The same parts always give the same commit. */
@@ -65,7 +65,7 @@ export function commitId(commit: CommitText): string {
 export async function writeCommit(objects: string, commit: CommitText, durable = true): Promise<string> {
   const { text, object } = encode(commit);
   await writeObject(objects, object, durable);
-  remember(object.sha, parse(text));
+  cacheCommit(object.sha, parse(text));
   return object.sha;
 }
 
@@ -108,7 +108,7 @@ function parse(text: string): Commit {
   };
 }
 
-function remember(sha: string, commit: Commit): Commit {
+function cacheCommit(sha: string, commit: Commit): Commit {
   commitCache.delete(sha);
   commitCache.set(sha, commit);
   if (commitCache.size > CACHED_COMMITS_MAX) commitCache.delete(commitCache.keys().next().value!);

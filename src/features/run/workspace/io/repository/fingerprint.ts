@@ -30,7 +30,7 @@ const HEAD_LOG_MAX = 200; // more commits than a person makes during one attempt
 /**
  * Reflog messages of the user's ordinary work. A bare `update-ref` leaves no message, and `reset` is deliberately not included.
  */
-const ORDINARY = /^(commit|merge|pull|rebase|cherry-pick|revert|am|checkout|switch)\b/;
+const ORDINARY_REFLOG_MESSAGE = /^(commit|merge|pull|rebase|cherry-pick|revert|am|checkout|switch)\b/;
 
 async function hashFile(path: string): Promise<string | null> {
   const file = await lstat(path).catch(() => null);
@@ -78,18 +78,18 @@ export async function fingerprint(io: GitIo, top: string): Promise<Fingerprint> 
   return { refs, files, heads, indexes, headLog };
 }
 
-function differences(before: Readonly<Record<string, string>>, after: Readonly<Record<string, string>>): readonly string[] {
+function changedKeys(before: Readonly<Record<string, string>>, after: Readonly<Record<string, string>>): readonly string[] {
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].filter((key) => before[key] !== after[key]).toSorted();
 }
 
 /** Whether `ref` is a checked-out branch whose new tip is explained by a new entry of HEAD's reflog with an ordinary message. */
 function isOrdinaryRefChange(before: Fingerprint, after: Fingerprint, ref: string): boolean {
   const checkedOut = [...Object.values(before.heads), ...Object.values(after.heads)].includes(`ref: ${ref}`);
-  const now = after.refs[ref];
-  if (!checkedOut || now === undefined) return false;
+  const newTip = after.refs[ref];
+  if (!checkedOut || newTip === undefined) return false;
   return after.headLog.some((line) => {
     const isNew = !before.headLog.includes(line);
-    return isNew && line.split(' ')[1] === now && ORDINARY.test(line.slice(line.indexOf('\t') + 1));
+    return isNew && line.split(' ')[1] === newTip && ORDINARY_REFLOG_MESSAGE.test(line.slice(line.indexOf('\t') + 1));
   });
 }
 
@@ -102,7 +102,7 @@ const worktreeSuffix = (tree: string): string => (tree === '.' ? '' : ` of ${tre
  */
 export function compareFingerprints(before: Fingerprint, after: Fingerprint, ownRefs: readonly string[]): readonly string[] {
   const changes: string[] = [];
-  for (const ref of differences(before.refs, after.refs)) {
+  for (const ref of changedKeys(before.refs, after.refs)) {
     if (ref === 'refs/stash' || ownRefs.some((own) => ref.startsWith(own)) || isOrdinaryRefChange(before, after, ref)) continue;
     changes.push(
       `${ref} ${describeChange(before.refs[ref], after.refs[ref])}: ${before.refs[ref] ?? 'nothing'} -> ${after.refs[ref] ?? 'nothing'}`,
@@ -110,7 +110,7 @@ export function compareFingerprints(before: Fingerprint, after: Fingerprint, own
   }
   const stash = before.refs['refs/stash'] !== after.refs['refs/stash'] || before.files['stash'] !== after.files['stash'];
   if (stash) changes.push(`stash ${describeChange(before.refs['refs/stash'], after.refs['refs/stash'])}`);
-  for (const file of differences(before.files, after.files)) {
+  for (const file of changedKeys(before.files, after.files)) {
     if (file !== 'stash') changes.push(`${file} ${describeChange(before.files[file], after.files[file])}`);
   }
   return changes;
@@ -119,11 +119,11 @@ export function compareFingerprints(before: Fingerprint, after: Fingerprint, own
 /** Lists the changes attributed to the user's own work. They are reported, but never blamed on an agent. */
 export function ordinaryChanges(before: Fingerprint, after: Fingerprint): readonly string[] {
   return [
-    ...differences(before.heads, after.heads).map(
+    ...changedKeys(before.heads, after.heads).map(
       (name) => `HEAD${worktreeSuffix(name)} moved: ${before.heads[name]} -> ${after.heads[name]}`,
     ),
-    ...differences(before.indexes, after.indexes).map((name) => `the index${worktreeSuffix(name)} changed`),
-    ...differences(before.refs, after.refs)
+    ...changedKeys(before.indexes, after.indexes).map((name) => `the index${worktreeSuffix(name)} changed`),
+    ...changedKeys(before.refs, after.refs)
       .filter((ref) => isOrdinaryRefChange(before, after, ref))
       .map((ref) => `commits on ${ref}: ${before.refs[ref] ?? 'nothing'} -> ${after.refs[ref]}`),
   ];

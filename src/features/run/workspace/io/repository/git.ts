@@ -122,7 +122,7 @@ export async function git(io: GitIo, args: readonly string[], options: GitOption
   const settings = [...ISOLATION_SETTINGS, ...(options.asUser === true ? [] : NOT_AS_USER), ...(options.config ?? [])];
   const max = options.outputBytesMax ?? OUTPUT_BYTES_MAX;
   // `keepBytes` equals the output limit, so that the whole output is returned.
-  const done = await io.exec(['git', ...settings.flatMap((setting) => ['-c', setting]), ...args], {
+  const result = await io.exec(['git', ...settings.flatMap((setting) => ['-c', setting]), ...args], {
     cwd: options.cwd,
     env: environment(options),
     timeoutMs: TIMEOUT_MS,
@@ -132,32 +132,32 @@ export async function git(io: GitIo, args: readonly string[], options: GitOption
     ...(io.signal === undefined ? {} : { signal: io.signal }),
     ...(options.stdin === undefined ? {} : { stdin: options.stdin }),
   });
-  const outputLimit = done.ended === 'output-limit' || done.truncated;
-  if (done.exitCode === null && !outputLimit) {
-    const how = done.ended === 'not-started' ? done.error : done.ended;
-    throw new ActivityError(`git ${args[0]} in ${options.cwd}: ${how}`, { retryable: done.ended !== 'not-started' });
+  const outputLimit = result.ended === 'output-limit' || result.truncated;
+  if (result.exitCode === null && !outputLimit) {
+    const how = result.ended === 'not-started' ? result.error : result.ended;
+    throw new ActivityError(`git ${args[0]} in ${options.cwd}: ${how}`, { retryable: result.ended !== 'not-started' });
   }
   return {
-    code: done.exitCode ?? -1,
-    out: done.stdout.toString('utf8'),
-    bytes: done.stdout,
-    err: done.stderr.toString('utf8'),
+    code: result.exitCode ?? -1,
+    out: result.stdout.toString('utf8'),
+    bytes: result.stdout,
+    err: result.stderr.toString('utf8'),
     outputLimit,
   };
 }
 
 /** Runs git and returns its output without the final newline. Throws unless it exits with 0. */
 export async function gitOk(io: GitIo, args: readonly string[], options: GitOptions): Promise<string> {
-  const done = await git(io, args, options);
-  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, options, done);
-  return done.out.replace(/\n$/, '');
+  const result = await git(io, args, options);
+  if (result.code !== 0 || result.outputLimit) throw gitFailure(args, options, result);
+  return result.out.replace(/\n$/, '');
 }
 
-export function gitFailure(args: readonly string[], options: GitOptions, done: GitResult): ActivityError {
-  const text = done.outputLimit ? 'its output exceeded the limit' : done.err.trim().slice(0, 2000);
+export function gitFailure(args: readonly string[], options: GitOptions, result: GitResult): ActivityError {
+  const text = result.outputLimit ? 'its output exceeded the limit' : result.err.trim().slice(0, 2000);
   // Only lock contention is worth retrying, since other processes hold git's locks for milliseconds. Other errors would recur.
   const retryable = /\.lock'?: File exists|cannot lock ref/.test(text);
-  return new ActivityError(`git ${args.slice(0, 3).join(' ')} in ${options.cwd} exited with ${done.code}: ${text}`, {
+  return new ActivityError(`git ${args.slice(0, 3).join(' ')} in ${options.cwd} exited with ${result.code}: ${text}`, {
     retryable,
   });
 }
@@ -192,8 +192,8 @@ function configFileStamp(commonDir: string): string {
 
 /** Locates the repository that contains `cwd`, or returns git's error message. */
 export async function findRepository(io: GitIo, cwd: string): Promise<Repository | { readonly error: string }> {
-  const before = repositoryCache.get(cwd);
-  if (before !== undefined && before.config === configFileStamp(before.repository.commonDir)) return before.repository;
+  const cached = repositoryCache.get(cwd);
+  if (cached !== undefined && cached.config === configFileStamp(cached.repository.commonDir)) return cached.repository;
   const flags = ['--show-toplevel', '--absolute-git-dir', '--git-common-dir', '--show-object-format'];
   const found = await git(io, ['rev-parse', '--path-format=absolute', ...flags, '--git-path', 'objects'], { cwd, asUser: true });
   if (found.code !== 0) return { error: found.err.trim() };

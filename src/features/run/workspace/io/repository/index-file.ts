@@ -24,12 +24,12 @@ export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): read
   if (bytes.length < 12 || bytes.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(bytes.readUInt32BE(4))) return null;
   const flagsAt = STAT_BYTES + (objectFormat === 'sha256' ? 32 : 20);
   const entries: Entry[] = [];
-  for (let at = 12, left = bytes.readUInt32BE(8); left > 0; left--) {
+  for (let at = 12, remaining = bytes.readUInt32BE(8); remaining > 0; remaining--) {
     if (at + flagsAt + 2 > bytes.length) return null;
-    const name = at + flagsAt + ((bytes.readUInt16BE(at + flagsAt) & EXTENDED) === 0 ? 2 : 4);
-    const end = bytes.indexOf(0, name);
+    const pathStart = at + flagsAt + ((bytes.readUInt16BE(at + flagsAt) & EXTENDED) === 0 ? 2 : 4);
+    const end = bytes.indexOf(0, pathStart);
     if (end < 0) return null;
-    entries.push(new IndexEntry(bytes, at, flagsAt, bytes.toString('utf8', name, end)));
+    entries.push(new IndexEntry(bytes, at, flagsAt, bytes.toString('utf8', pathStart, end)));
     // An entry is padded with one to eight NUL bytes, to a multiple of eight bytes.
     at += (end - at + 8) & ~7;
   }
@@ -51,7 +51,7 @@ class IndexEntry implements Entry {
   }
 
   get mode(): string {
-    return this.#number(24).toString(8);
+    return this.#readUint32(24).toString(8);
   }
 
   get sha(): string {
@@ -59,10 +59,10 @@ class IndexEntry implements Entry {
   }
 
   get stamp(): string {
-    return `${this.#number(0)} ${this.#number(4)} ${this.#number(20)}`;
+    return `${this.#readUint32(0)} ${this.#readUint32(4)} ${this.#readUint32(20)}`;
   }
 
-  #number(offset: number): number {
+  #readUint32(offset: number): number {
     return this.#bytes.readUInt32BE(this.#at + offset);
   }
 }

@@ -87,64 +87,69 @@ export async function planLand(
   if (history === null)
     return refuse('no-run', `run ${run} has no branch ${runBranchRef(run)}`, '`skein runs` lists the runs of this repository');
   const { branch, head, changed } = await readWorkingTreeState(io, top);
-  const short = `skein/${run}`;
+  const runBranchName = `skein/${run}`;
   if (branch === null) {
     return refuse(
       'detached',
       `HEAD is detached at ${head.slice(0, 12)}: there is no branch to land on`,
-      `git switch <branch>; landing would put the commits of ${short} on it`,
+      `git switch <branch>; landing would put the commits of ${runBranchName} on it`,
     );
   }
   const { tip, base, landings } = history;
-  const missing = (tasks ?? []).filter((task) => !landings.some((one) => one.task === task));
+  const missing = (tasks ?? []).filter((task) => !landings.some((landing) => landing.task === task));
   if (missing.length > 0)
-    return refuse('unknown-task', `not landed in run ${run}: ${missing.join(', ')}`, `git log ${short} shows what has landed`);
+    return refuse(
+      'unknown-task',
+      `not landed in run ${run}: ${missing.join(', ')}`,
+      `git log ${runBranchName} shows what has landed`,
+    );
   // Find the run's commits that the branch already contains, either fast-forwarded or rewritten by an earlier `skein land`.
   const branchCommits = await history.since(head);
   const isOnBranch = derivedCommitMatcher(branchCommits);
   const ids = new Set([...landings, ...branchCommits].map(({ commit }) => commit));
   let foreign = base === null ? 0 : history.commits.filter(({ commit }) => !ids.has(commit)).length;
-  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
+  const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
   let onto = head;
   const commits: { task: string; was: string; commit: string }[] = [];
   const conflicts = new Map<string, Blocked>();
-  const isNamed = (task: string): boolean => tasks?.includes(task) ?? true;
-  const leftOut = landings.filter((one) => !isNamed(one.task) && !isOnBranch(one));
+  const isSelected = (task: string): boolean => tasks?.includes(task) ?? true;
+  const leftOut = landings.filter((landing) => !isSelected(landing.task) && !isOnBranch(landing));
   // Null if the user's branch shares no history with the run.
-  const upstream = (await mergeBase(io, inside, tip, head)) === null ? null : head;
-  const transplant = new Transplant(io, inside, { tip, upstream, leftOut, rebase });
-  for (const one of landings) {
-    if (!isNamed(one.task) || isOnBranch(one)) continue;
-    const [parent, merged] = (await readCommit(io, one.commit, inside)).parents;
-    const made = parent === onto ? { ok: true as const, commit: one.commit } : await transplant.pick(one.commit, onto);
-    if (!made.ok) {
+  const upstream = (await mergeBase(io, gitOptions, tip, head)) === null ? null : head;
+  const transplant = new Transplant(io, gitOptions, { tip, upstream, leftOut, rebase });
+  for (const landing of landings) {
+    if (!isSelected(landing.task) || isOnBranch(landing)) continue;
+    const [parent, merged] = (await readCommit(io, landing.commit, gitOptions)).parents;
+    const picked = parent === onto ? { ok: true as const, commit: landing.commit } : await transplant.pick(landing.commit, onto);
+    if (!picked.ok) {
       // `failure` means that derived files, which a command generates from other files, could not be regenerated.
-      if (made.failure !== undefined && conflicts.size === 0) {
-        const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${made.failure}`;
-        return refuse('regeneration', message, `repair the command, or ${await manualMergeAdvice(io, top, head, short)}`);
+      if (picked.failure !== undefined && conflicts.size === 0) {
+        const message = `the derived files of ${landing.task} cannot be regenerated on ${branch}: ${picked.failure}`;
+        return refuse('regeneration', message, `repair the command, or ${await manualMergeAdvice(io, top, head, runBranchName)}`);
       }
-      conflicts.set(one.task, made);
+      conflicts.set(landing.task, picked);
       continue;
     }
     // A merge commit that adds nothing is dropped, so count the commits that it had merged as not landed.
-    if (merged !== undefined && made.commit === onto)
-      foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], inside));
-    if (made.commit === onto) continue; // the branch already has this change from another commit
-    commits.push({ task: one.task, was: one.commit, commit: made.commit });
-    onto = made.commit;
+    if (merged !== undefined && picked.commit === onto)
+      foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], gitOptions));
+    if (picked.commit === onto) continue; // the branch already has this change from another commit
+    commits.push({ task: landing.task, was: landing.commit, commit: picked.commit });
+    onto = picked.commit;
   }
   const [conflict] = conflicts;
   if (conflict !== undefined) {
     const [task, { conflicts: paths, merge }] = conflict;
     const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`;
-    const others = [...new Set(commits.map((one) => one.task))].filter((other) => !conflicts.has(other));
-    const refusal = refuse('conflict', message, await manualMergeAdvice(io, top, head, short), paths);
+    const others = [...new Set(commits.map((landing) => landing.task))].filter((other) => !conflicts.has(other));
+    const refusal = refuse('conflict', message, await manualMergeAdvice(io, top, head, runBranchName), paths);
     return { ...refusal, merge, tasks: { conflicting: [...conflicts.keys()], others } };
   }
-  const endangered = commits.length === 0 ? null : await checkUncommittedWork(io, top, { from: head, to: onto }, changed);
-  if (endangered !== null) return endangered;
-  const { tree } = await readCommit(io, onto, inside);
-  const kind = commits.length === 0 ? 'nothing' : commits.every((one) => one.was === one.commit) ? 'fastForward' : 'rebase';
+  const overwriteRefusal = commits.length === 0 ? null : await checkUncommittedWork(io, top, { from: head, to: onto }, changed);
+  if (overwriteRefusal !== null) return overwriteRefusal;
+  const { tree } = await readCommit(io, onto, gitOptions);
+  const kind =
+    commits.length === 0 ? 'nothing' : commits.every((landing) => landing.was === landing.commit) ? 'fastForward' : 'rebase';
   return { ok: true, kind, branch, from: head, to: onto, tree, commits, foreign, uncommitted: changed.length };
 }
 
@@ -191,8 +196,8 @@ export async function applyLand(
   if (branch !== plan.branch || head !== plan.from) {
     return refuse('moved', `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
   }
-  const endangered = await checkUncommittedWork(io, top, plan, changed);
-  if (endangered !== null) return endangered;
+  const overwriteRefusal = await checkUncommittedWork(io, top, plan, changed);
+  if (overwriteRefusal !== null) return overwriteRefusal;
   const flags = ['--ff-only', '--no-overwrite-ignore', '--no-autostash', '--no-verify-signatures', '--no-stat', '--quiet'];
   const done = await git(io, ['merge', ...flags, plan.to], { cwd: top, asUser: true });
   if (done.code === 0) return { ok: true, head: plan.to };

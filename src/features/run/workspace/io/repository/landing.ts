@@ -43,11 +43,11 @@ export function landActivity(options: LandOptions = {}): ActivityFunction<work.L
     // This is only an early check. The compare-and-swap below handles any change after it.
     const found = await readRef(io, repository, branch);
     if (found !== expected) return resolveMovedBranch(io, repository, payload, finalCommits, found);
-    const [elsewhere] = await workingTreesOnBranch(io, repository, branch);
-    if (elsewhere !== undefined) {
+    const [checkedOutIn] = await workingTreesOnBranch(io, repository, branch);
+    if (checkedOutIn !== undefined) {
       const name = branch.replace('refs/heads/', '');
       throw new ActivityError(
-        `target checked out elsewhere: ${name} is checked out in ${elsewhere}; switch that to another branch`,
+        `target checked out elsewhere: ${name} is checked out in ${checkedOutIn}; switch that to another branch`,
         { retryable: true },
       );
     }
@@ -57,8 +57,8 @@ export function landActivity(options: LandOptions = {}): ActivityFunction<work.L
       finalCommits.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
     );
     await options.checkpoint?.('verified');
-    const why = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
-    if (!(await moveRef(io, repository, branch, commit, expected, why)))
+    const reflogMessage = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
+    if (!(await moveRef(io, repository, branch, commit, expected, reflogMessage)))
       return resolveMovedBranch(io, repository, payload, finalCommits, await readRef(io, repository, branch));
     await options.checkpoint?.('ref moved');
     await options.checkpoint?.('done');
@@ -77,29 +77,29 @@ interface FinalCommit {
  */
 async function buildFinalCommits(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly FinalCommit[]> {
   const { branch, commit, expected, chain } = payload;
-  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
-  const drafts = await Promise.all(chain.map((one) => readCommit(io, one.commit, inside)));
-  const chainParent = drafts[0]?.parents[0];
-  const readTreeId = async (sha: string): Promise<string> => (await readCommit(io, sha, inside)).tree;
+  const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const checkedCommits = await Promise.all(chain.map((one) => readCommit(io, one.commit, gitOptions)));
+  const chainParent = checkedCommits[0]?.parents[0];
+  const readTreeId = async (sha: string): Promise<string> => (await readCommit(io, sha, gitOptions)).tree;
   // The chain must end at `commit`, and each commit must be the child of the previous one. A merge commit must name its second
   // parent in a `Skein-Merge` trailer. The chain must start from `expected`, or from a commit with the same tree.
   const isValidChain =
     chainParent !== undefined &&
     chain.at(-1)!.commit === commit &&
-    drafts.every(
+    checkedCommits.every(
       ({ parents, message }) =>
         parents.length === 1 || trailers(message, 'Skein-Merge')[0]?.split(' ')[0] === parents.slice(1).join(),
     ) &&
-    drafts.every((draft, i) => draft.parents[0] === (i === 0 ? chainParent : chain[i - 1]!.commit)) &&
+    checkedCommits.every((checked, i) => checked.parents[0] === (i === 0 ? chainParent : chain[i - 1]!.commit)) &&
     (chainParent === expected || (await readTreeId(chainParent)) === (await readTreeId(expected)));
   if (!isValidChain) {
     const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
     throw new ActivityError(detail, { retryable: false });
   }
   let parent = expected;
-  return drafts.map((draft, i) => {
-    const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: chain[i]!.message ?? draft.message };
-    const isSame = draft.parents[0] === parent && text.message === draft.message;
+  return checkedCommits.map((checked, i) => {
+    const text = { ...checked, parents: [parent, ...checked.parents.slice(1)], message: chain[i]!.message ?? checked.message };
+    const isSame = checked.parents[0] === parent && text.message === checked.message;
     parent = isSame ? chain[i]!.commit : commitId(text);
     return { id: parent, text };
   });
@@ -117,24 +117,24 @@ async function resolveMovedBranch(
   finalCommits: readonly FinalCommit[],
   found: string | null,
 ): Promise<work.LandResult> {
-  const gained = found === null ? [] : await readLog(io, repository, [found, `^${payload.expected}`]);
+  const addedCommits = found === null ? [] : await readLog(io, repository, [found, `^${payload.expected}`]);
   const commitByKey = new Map(
-    gained.flatMap(({ commit, message }) => parseLandingKeys(message).map((key) => [key, commit] as const)),
+    addedCommits.flatMap(({ commit, message }) => parseLandingKeys(message).map((key) => [key, commit] as const)),
   );
-  const ids = new Set(gained.map(({ commit }) => commit));
+  const ids = new Set(addedCommits.map(({ commit }) => commit));
   const commits: string[] = [];
   for (const { id, text } of finalCommits) {
-    const there = ids.has(id) ? id : commitByKey.get(parseLandingKeys(text.message).at(-1) ?? '');
-    if (there === undefined) break;
-    commits.push(there);
+    const landedId = ids.has(id) ? id : commitByKey.get(parseLandingKeys(text.message).at(-1) ?? '');
+    if (landedId === undefined) break;
+    commits.push(landedId);
   }
   if (commits.length === finalCommits.length) return { ok: true, commit: commits.at(-1)!, already: true, commits };
   const base = await readRef(io, repository, baseRef(payload.run));
-  const lost = await readLog(io, repository, [
+  const droppedCommits = await readLog(io, repository, [
     payload.expected,
     ...[found, base].flatMap((sha) => (sha === null ? [] : [`^${sha}`])),
   ]);
-  const removed = lost.flatMap(parseLanding).flatMap((one) => (commitByKey.has(landingKey(one)) ? [] : [one.task]));
+  const removed = droppedCommits.flatMap(parseLanding).flatMap((one) => (commitByKey.has(landingKey(one)) ? [] : [one.task]));
   const result = { ok: false, found, landed: commits.length, commits, removed } as const;
   if (found === null) return result;
   return { ...result, tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir })).tree };

@@ -66,8 +66,8 @@ export async function gitVersion(
 
 /** Only locates the repository. Use `openRepository` to get its status as well, which has to examine every file. */
 export async function locateRepository(io: GitIo, cwd: string): Promise<(Repository & { readonly ok: true }) | NoRepository> {
-  const there = await stat(cwd).catch(() => null);
-  if (there?.isDirectory() !== true)
+  const directoryStat = await stat(cwd).catch(() => null);
+  if (directoryStat?.isDirectory() !== true)
     return repositoryError(`${cwd} is not a directory`, 'change into a git repository and try again');
   const usable = await gitVersion(io, cwd);
   if (!usable.ok) return usable;
@@ -126,10 +126,10 @@ export async function openRepository(
   const sparse = /^core\.sparsecheckout true$/im.test(config.out);
   const partial = /^(extensions\.partialclone|remote\..*\.promisor) /im.test(config.out);
   const notes: string[] = [];
-  const some = changes.slice(0, DIRTY_SAMPLE).join(', ');
+  const samplePaths = changes.slice(0, DIRTY_SAMPLE).join(', ');
   if (changes.length > 0)
     notes.push(
-      `the run starts from HEAD: ${changes.length === 1 ? `1 uncommitted path (${some}) is` : `${changes.length} uncommitted paths (${some}) are`} not visible to agents`,
+      `the run starts from HEAD: ${changes.length === 1 ? `1 uncommitted path (${samplePaths}) is` : `${changes.length} uncommitted paths (${samplePaths}) are`} not visible to agents`,
     );
   if (submodules.length > 0)
     notes.push(`submodules are left empty in workspaces: ${submodules.slice(0, DIRTY_SAMPLE).join(', ')}${SUBMODULE_ADVICE}`);
@@ -227,16 +227,16 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
   const stateDirectory = join(top, '.skein');
   createStateDirectory(stateDirectory);
   await mkdir(join(stateDirectory, 'runs'), { recursive: true });
-  const inside = { cwd: top, gitDir: repository.commonDir };
-  const refs = await git(io, ['for-each-ref', '--format=%(refname)', 'refs/heads/skein/', 'refs/skein/'], inside);
+  const gitOptions = { cwd: top, gitDir: repository.commonDir };
+  const refs = await git(io, ['for-each-ref', '--format=%(refname)', 'refs/heads/skein/', 'refs/skein/'], gitOptions);
   // Match only the run component. Later components of a ref (task id, fencing token) can be numbers too.
   const inRefs = refs.out
     .split('\n')
     .map((ref) => /^refs\/(?:heads\/skein\/|skein\/base\/|skein\/)(\d+)(?:\/|$)/.exec(ref)?.[1] ?? '');
-  const taken = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs]
+  const usedNumbers = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs]
     .filter((text) => /^[1-9]\d{0,8}$/.test(text))
     .map(Number);
-  for (let next = Math.max(0, ...taken) + 1; ; next++) {
+  for (let next = Math.max(0, ...usedNumbers) + 1; ; next++) {
     const run = String(next);
     // `moveRef` returns false if the ref already exists, which means that another run claimed this number first.
     if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue;

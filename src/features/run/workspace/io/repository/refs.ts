@@ -44,8 +44,8 @@ export async function readRef(io: GitIo, repository: Repository, ref: string): P
   // A loose ref takes precedence over a packed one, and Skein's refs stay loose until the user packs them.
   const loose = OWN_REF.test(ref) ? readTrimmed(join(repository.commonDir, ref)) : '';
   if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
-  const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], commonDirOptions(repository));
-  return done.code === 0 ? done.out.trim() : null;
+  const result = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], commonDirOptions(repository));
+  return result.code === 0 ? result.out.trim() : null;
 }
 
 /**
@@ -92,10 +92,10 @@ export async function moveRef(
   const old = expected === undefined ? [] : [expected ?? '0'.repeat(to.length)];
   const args = ['update-ref', '--create-reflog', '-m', `skein: ${reason}`, ref, to, ...old];
   const options = { ...commonDirOptions(repository), config: DURABLE };
-  const done = await retryWhileLocked(io, repository, [ref], () => git(io, args, options));
-  if (done.code === 0) return true;
-  if (expected !== undefined && /is at|reference already exists|unable to resolve reference/.test(done.err)) return false;
-  throw gitFailure(args, options, done);
+  const result = await retryWhileLocked(io, repository, [ref], () => git(io, args, options));
+  if (result.code === 0) return true;
+  if (expected !== undefined && /is at|reference already exists|unable to resolve reference/.test(result.err)) return false;
+  throw gitFailure(args, options, result);
 }
 
 export async function deleteRefs(io: GitIo, repository: Repository, refs: readonly string[]): Promise<void> {
@@ -105,8 +105,8 @@ export async function deleteRefs(io: GitIo, repository: Repository, refs: readon
   );
   const args = ['update-ref', '--stdin'];
   const options = { ...commonDirOptions(repository), stdin: refs.map((ref) => `delete ${ref}\n`).join('') };
-  const done = await retryWhileLocked(io, repository, refs, () => git(io, args, options));
-  if (done.code !== 0) throw gitFailure(args, options, done);
+  const result = await retryWhileLocked(io, repository, refs, () => git(io, args, options));
+  if (result.code !== 0) throw gitFailure(args, options, result);
 }
 
 /** Retries an update while one of its refs is locked, and removes stale locks left by killed processes. */
@@ -116,20 +116,20 @@ async function retryWhileLocked(
   refs: readonly string[],
   update: () => ReturnType<typeof git>,
 ): ReturnType<typeof git> {
-  let done = await update();
+  let result = await update();
   for (
     let waited = 0;
-    done.code !== 0 && /\.lock': File exists|couldn't set /.test(done.err) && waited <= LOCK_AGE_MS_MAX;
+    result.code !== 0 && /\.lock': File exists|couldn't set /.test(result.err) && waited <= LOCK_AGE_MS_MAX;
     waited += LOCK_WAIT_MS
   ) {
     const locks = refs.map((ref) => join(repository.commonDir, `${ref}.lock`));
-    const left = await Promise.all(locks.map((lock) => stat(lock).catch(() => null)));
-    const stale = locks.filter((_, i) => Date.now() - (left[i]?.mtimeMs ?? Infinity) > LOCK_AGE_MS_MAX);
+    const lockStats = await Promise.all(locks.map((lock) => stat(lock).catch(() => null)));
+    const stale = locks.filter((_, i) => Date.now() - (lockStats[i]?.mtimeMs ?? Infinity) > LOCK_AGE_MS_MAX);
     if (stale.length > 0) await Promise.all(stale.map((lock) => rm(lock, { force: true })));
     else await setTimeout(LOCK_WAIT_MS, undefined, io.signal === undefined ? {} : { signal: io.signal });
-    done = await update();
+    result = await update();
   }
-  return done;
+  return result;
 }
 
 /** Returns the working trees that have this branch checked out. */
@@ -137,10 +137,10 @@ export async function workingTreesOnBranch(io: GitIo, repository: Repository, re
   const linked = join(repository.commonDir, 'worktrees');
   const folders = [repository.commonDir, ...(existsSync(linked) ? readdirSync(linked).map((name) => join(linked, name)) : [])];
   // Start git only if a HEAD file names the branch or is inconclusive. With the reftable format, HEAD points to `.invalid`.
-  const isOther = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
-  if (folders.every((folder) => isOther(readTrimmed(join(folder, 'HEAD'))))) return [];
-  const done = await git(io, ['worktree', 'list', '--porcelain', '-z'], commonDirOptions(repository));
-  return done.out
+  const pointsElsewhere = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
+  if (folders.every((folder) => pointsElsewhere(readTrimmed(join(folder, 'HEAD'))))) return [];
+  const result = await git(io, ['worktree', 'list', '--porcelain', '-z'], commonDirOptions(repository));
+  return result.out
     .split('\0\0')
     .map((entry) => entry.split('\0'))
     .filter((lines) => lines.includes(`branch ${ref}`))

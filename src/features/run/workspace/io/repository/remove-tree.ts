@@ -15,7 +15,7 @@ const ENTRIES_IN_FOREGROUND = 2048;
 /** A trash entry older than this is assumed to have lost its `rm` process, for example in a reboot. */
 const ABANDONED_MS = 3_600_000;
 const SEPARATOR = Buffer.from('/');
-const REMOVE = 'rm -rf -- "$@" || { chmod -R u+rwx -- "$@"; rm -rf -- "$@"; }';
+const REMOVE_SCRIPT = 'rm -rf -- "$@" || { chmod -R u+rwx -- "$@"; rm -rf -- "$@"; }';
 
 /** Does not follow links, accepts a missing path, and also removes folders whose permissions a program has revoked. */
 export async function removeTree(path: string): Promise<void> {
@@ -38,7 +38,7 @@ export async function removeInBackground(path: string, trash: string): Promise<v
     return removeTree(path); // the disk is full, or the trash is on another disk
   }
   const env = { PATH: process.env.PATH ?? '/usr/bin:/bin' };
-  spawn('/bin/sh', ['-c', REMOVE, 'sh', name, ...abandoned], { cwd: trash, env, stdio: 'ignore', detached: true })
+  spawn('/bin/sh', ['-c', REMOVE_SCRIPT, 'sh', name, ...abandoned], { cwd: trash, env, stdio: 'ignore', detached: true })
     .once('error', () => void removeTree(join(trash, name)).catch(() => undefined))
     .unref();
 }
@@ -46,13 +46,13 @@ export async function removeInBackground(path: string, trash: string): Promise<v
 /** Removes at most `entriesMax` entries. Returns false if it stopped before finishing. */
 async function removeSome(path: string, entriesMax: number): Promise<boolean> {
   let count = 0;
-  const empty = async (folder: Buffer): Promise<boolean> => {
+  const removeFolder = async (folder: Buffer): Promise<boolean> => {
     if ((lstatSync(folder).mode & 0o700) !== 0o700) chmodSync(folder, 0o700);
     for (const entry of readdirSync(folder, { withFileTypes: true, encoding: 'buffer' })) {
       if (count >= entriesMax) return false;
       const inner = Buffer.concat([folder, SEPARATOR, entry.name]);
       if (!entry.isDirectory()) unlinkSync(inner);
-      else if (!(await empty(inner))) return false;
+      else if (!(await removeFolder(inner))) return false;
       if (++count % ENTRIES_PER_TURN === 0) await setImmediate();
     }
     rmdirSync(folder);
@@ -60,7 +60,7 @@ async function removeSome(path: string, entriesMax: number): Promise<boolean> {
   };
   try {
     const found = lstatSync(path, { throwIfNoEntry: false });
-    if (found?.isDirectory() === true) return await empty(Buffer.from(path));
+    if (found?.isDirectory() === true) return await removeFolder(Buffer.from(path));
     if (found !== undefined) unlinkSync(path);
   } catch {
     // Another process is still writing there or is removing it too, so fall back to `rm` with retries.

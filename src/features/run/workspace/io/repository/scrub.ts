@@ -21,20 +21,20 @@ export async function scrub(tree: string, entries: readonly Entry[], folderMode:
   let count = 0;
   /** Returns true if the folder still contains something. */
   const visit = async (folder: string): Promise<boolean> => {
-    let isUsed = false;
+    let hasContent = false;
     for (const entry of readdirSync(`${tree}/${folder}`, { withFileTypes: true })) {
       const path = folder + entry.name;
       const file = `${tree}/${path}`;
       if (entry.name.includes('\uFFFD')) throw new Error(`the name of ${file} is not UTF-8`);
       if (!entry.isDirectory()) {
-        if (stamps.has(path) && stamps.get(path) === fileStamp(lstatSync(file, { bigint: true }))) isUsed = true;
+        if (stamps.has(path) && stamps.get(path) === fileStamp(lstatSync(file, { bigint: true }))) hasContent = true;
         else unlinkSync(file);
       } else if (!folders.has(`${path}/`) || lstatSync(file).mode !== folderMode) await removeInBackground(file, trash);
-      else if (await visit(`${path}/`)) isUsed = true;
+      else if (await visit(`${path}/`)) hasContent = true;
       else rmdirSync(file);
       if (++count % ENTRIES_PER_TURN === 0) await setImmediate();
     }
-    return isUsed;
+    return hasContent;
   };
   if (lstatSync(tree).mode !== folderMode) throw new Error(`${tree} is no longer a plain folder`);
   await visit('');

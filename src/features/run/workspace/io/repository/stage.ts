@@ -66,10 +66,10 @@ async function writeDirectly(
   { removed, written, gitlinks }: ClassifiedChanges,
 ): Promise<string | null> {
   const { repository, conversions, base, baseTree, onDisk } = staging;
-  const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
+  const mayConvert = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
   // `traits` has the repository's `core.*` settings. File modes on disk are unreliable if `filemode` or `symlinks` is off.
-  const knowsModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
-  if (converts || !knowsModes || gitlinks.length > 0 || written.some(isAttributes)) return null;
+  const hasReliableModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
+  if (mayConvert || !hasReliableModes || gitlinks.length > 0 || written.some(isAttributes)) return null;
   if (written.length + removed.length > DIRECT_FILES_MAX) return null;
   const edits = new Map<string, TreeEntry | null>(removed.map((path) => [path, null]));
   const blobs: LooseObject[] = [];
@@ -93,48 +93,53 @@ const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
 async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges): Promise<readonly work.Violation[]> {
   const { conversions, base, onDisk } = staging;
   const violations: work.Violation[] = [];
-  const refuse = (detail: string): void => void violations.push({ rule: 'unsafe-path', detail });
-  const feed = async (args: readonly string[], paths: readonly string[], options: GitOptions): Promise<void> => {
+  const addViolation = (detail: string): void => void violations.push({ rule: 'unsafe-path', detail });
+  const runUpdateIndex = async (args: readonly string[], paths: readonly string[], options: GitOptions): Promise<void> => {
     if (paths.length === 0) return;
     const command = ['update-index', ...args, '-z', '--stdin'];
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
     // Only a command that runs the user's filters has `userEnvironment` set.
-    if (done.code !== 0 && options.userEnvironment === true) return refuse(`a git filter failed: ${filterFailure(done.err)}`);
+    if (done.code !== 0 && options.userEnvironment === true)
+      return addViolation(`a git filter failed: ${filterFailure(done.err)}`);
     if (done.code !== 0) throw gitFailure(command, options, done);
-    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not accept this name`);
+    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) addViolation(`${path}: git does not accept this name`);
   };
-  const add = (paths: readonly string[], options: GitOptions): Promise<void> => feed(['--add', '--replace'], paths, options);
-  const reassigns = found.written.some(isAttributes) || found.removed.some(isAttributes);
+  const add = (paths: readonly string[], options: GitOptions): Promise<void> =>
+    runUpdateIndex(['--add', '--replace'], paths, options);
+  const changesAttributes = found.written.some(isAttributes) || found.removed.some(isAttributes);
 
-  if (!reassigns && !base.assignsFilters && !conversions.assignsFilters) {
-    await feed(['--force-remove'], found.removed, onDisk);
+  if (!changesAttributes && !base.assignsFilters && !conversions.assignsFilters) {
+    await runUpdateIndex(['--force-remove'], found.removed, onDisk);
     await add(found.written, conversions.attributes === '' ? onDisk : staging.converting());
   } else {
     const options = staging.converting();
-    const gone = new Set(found.removed);
+    const removedPaths = new Set(found.removed);
     // An edit to `.gitattributes` can also take the filter off an unchanged file, so check every regular file of the base.
-    const kept = reassigns
-      ? base.entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !gone.has(path) ? [path] : []))
+    const remainingBaseFiles = changesAttributes
+      ? base.entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !removedPaths.has(path) ? [path] : []))
       : [];
-    const paths = [...new Set([...found.written, ...kept])];
-    const before = await filtersByPath(io, options, paths);
-    await feed(['--force-remove'], found.removed, onDisk);
+    const paths = [...new Set([...found.written, ...remainingBaseFiles])];
+    const filtersBefore = await filtersByPath(io, options, paths);
+    await runUpdateIndex(['--force-remove'], found.removed, onDisk);
     await add(
-      found.written.filter((path) => isAttributes(path) && !before.has(path)),
+      found.written.filter((path) => isAttributes(path) && !filtersBefore.has(path)),
       options,
     );
-    const after = reassigns ? await filtersByPath(io, options, paths) : before;
+    const filtersAfter = changesAttributes ? await filtersByPath(io, options, paths) : filtersBefore;
     const written = new Set(found.written);
     const filters = new Map<string, string | undefined>();
     for (const path of paths) {
-      const required = before.get(path);
-      const filter = required ?? after.get(path);
-      if (required !== undefined && after.get(path) !== required)
-        refuse(`${path}: the change to .gitattributes takes the git filter "${required}" off this file; keep the filter`);
+      const baseFilter = filtersBefore.get(path);
+      const filter = baseFilter ?? filtersAfter.get(path);
+      if (baseFilter !== undefined && filtersAfter.get(path) !== baseFilter)
+        addViolation(`${path}: the change to .gitattributes takes the git filter "${baseFilter}" off this file; keep the filter`);
       if (!written.has(path)) continue;
-      if (required !== undefined && !conversions.drivers.has(required)) refuse(`${path}: ${unconfiguredFilterMessage(required)}`);
+      if (baseFilter !== undefined && !conversions.drivers.has(baseFilter))
+        addViolation(`${path}: ${unconfiguredFilterMessage(baseFilter)}`);
       else if (filter !== undefined && lacksLfsContent(conversions, filter, join(onDisk.workTree!, path)))
-        refuse(`${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`);
+        addViolation(
+          `${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`,
+        );
       else filters.set(path, filter);
     }
     // Pin each written path to its filter in `info/attributes`, which overrides all `.gitattributes` files.

@@ -83,31 +83,31 @@ export function fileChanges(output: string): readonly work.FileChange[] {
 export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
   return async (payload, io) => {
     // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
-    const attempt = dirname(payload.workspace);
-    if (!existsSync(attempt) || readAttemptFence(attempt) > payload.fence) return null;
+    const attemptDir = dirname(payload.workspace);
+    if (!existsSync(attemptDir) || readAttemptFence(attemptDir) > payload.fence) return null;
     const repository = await repositoryAt(io, payload.repository);
     const gitOptions = await runtimeGit(io, options.places, payload);
     const base = await readCommit(io, payload.base, gitOptions);
     const staged = await collectTree(io, options.places, { ...payload, baseTree: base.tree, takes: takenPaths(payload) });
-    const taken = staged.tree;
+    const collectedTree = staged.tree;
     const violations = [...staged.violations];
-    if (taken === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
+    if (collectedTree === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
     const [{ files, diff }, commit] = await Promise.all([
-      diffTrees(io, gitOptions, base.tree, taken),
+      diffTrees(io, gitOptions, base.tree, collectedTree),
       writeCommit(
         repository.objects,
-        buildCommit({ tree: taken, parent: payload.base, message, author: 'agent', time: base.time }),
+        buildCommit({ tree: collectedTree, parent: payload.base, message, author: 'agent', time: base.time }),
       ),
     ]);
     const [patch] = await Promise.all([
-      io.blobs.put(diff ?? summary(files)),
+      io.blobs.put(diff ?? summarizePatch(files)),
       keepRef(io, repository, changeRef(payload.run, payload.task, payload.fence), commit),
     ]);
     const folders = changedFolders(files);
     return {
       commit,
-      tree: taken,
+      tree: collectedTree,
       files,
       filesTotal: files.length,
       folders,
@@ -141,14 +141,14 @@ export async function collectTree(io: GitIo, places: Places, collection: Collect
     const detail = `${collection.workspace} is no longer a directory, so its changes could not be collected`;
     return { tree: collection.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [] };
   }
-  const attempt = dirname(collection.workspace);
-  const reading = {
+  const attemptDir = dirname(collection.workspace);
+  const indexOptions = {
     ...(await runtimeGit(io, places, collection)),
-    index: join(attempt, 'take.index'),
+    index: join(attemptDir, 'take.index'),
     config: [...DURABLE, 'core.protectHFS=true', 'core.protectNTFS=true'],
   };
-  await startIndex(io, reading, baseIndexPath(attempt, collection.base), collection.base);
-  return stageWorkspace(io, await repositoryAt(io, collection.repository), reading, collection);
+  await startIndex(io, indexOptions, baseIndexPath(attemptDir, collection.base), collection.base);
+  return stageWorkspace(io, await repositoryAt(io, collection.repository), indexOptions, collection);
 }
 
 /**
@@ -170,66 +170,66 @@ export function matchesAny(patterns: readonly string[]): (path: string) => boole
 
 /**
  * Creates the index file `options.index` with the content of the base commit. It copies the index that was saved at checkout
- * (`kept`) if that exists.
+ * (`retainedLines`) if that exists.
  */
-async function startIndex(io: GitIo, options: GitOptions, kept: string, base: string): Promise<void> {
+async function startIndex(io: GitIo, options: GitOptions, savedIndex: string, base: string): Promise<void> {
   const index = options.index!;
   // Remove the lock too. A killed git may have left it, and no other process uses this index.
   for (const path of [index, `${index}.lock`]) rmSync(path, { force: true });
-  if (!existsSync(kept)) return void (await gitOk(io, ['read-tree', base], options));
-  writeFileSync(index, readFileSync(kept));
+  if (!existsSync(savedIndex)) return void (await gitOk(io, ['read-tree', base], options));
+  writeFileSync(index, readFileSync(savedIndex));
   // Preserve the index's mtime. Git compares the content of files that are as new as the index, because their timestamps are
   // inconclusive.
-  const written = Math.floor(statSync(kept).mtimeMs / 1000);
+  const written = Math.floor(statSync(savedIndex).mtimeMs / 1000);
   utimesSync(index, written, written);
 }
 
 /**
- * Lists the workspace's modified, deleted and new files, classifies them, and stages those that `takes` accepts. `reading` has
+ * Lists the workspace's modified, deleted and new files, classifies them, and stages those that `takes` accepts. `indexOptions` has
  * the git options of Skein's own git directory, with an index that contains the base.
  */
 async function stageWorkspace(
   io: GitIo,
   repository: Repository,
-  reading: GitOptions,
+  indexOptions: GitOptions,
   { workspace: tree, base: commit, baseTree, takes }: Collection,
 ): Promise<Collected> {
-  const attempt = dirname(tree);
-  const baseIndex = readFileSync(reading.index!);
+  const attemptDir = dirname(tree);
+  const baseIndex = readFileSync(indexOptions.index!);
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
-  const [base, conversions] = await Promise.all([readBaseSnapshot(io, reading, entries), readConversions(io, repository)]);
-  const onDisk = { ...reading, cwd: tree, workTree: tree, config: [...reading.config!, ...conversions.settings] };
+  const [base, conversions] = await Promise.all([readBaseSnapshot(io, indexOptions, entries), readConversions(io, repository)]);
+  const onDisk = { ...indexOptions, cwd: tree, workTree: tree, config: [...indexOptions.config!, ...conversions.settings] };
   // Lists untracked files, each prefixed with `?`, and whatever `flags` adds. `rules` are ignore rules to apply.
-  const list = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
-    const file = join(attempt, 'take.rules');
+  const listFiles = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
+    const file = join(attemptDir, 'take.rules');
     writeFileSync(file, [excludeRules(repository), ...rules].join('\n'));
     return splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, '-X', file], onDisk));
   };
-  let listing = await list(['-m', '-d'], base.rules);
+  let listing = await listFiles(['-m', '-d'], base.rules);
   if (listing.some((line) => isNamed(line.slice(2), '.gitignore'))) {
     // The agent changed a `.gitignore` file, so list the new files again under the changed rules. If those rules ignore
     // everything, keep the first listing too, because the agent's work would otherwise be lost.
-    const kept = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
-    listing = [...kept, ...(await list(['--exclude-per-directory=.gitignore'], []))];
+    const retainedLines = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
+    listing = [...retainedLines, ...(await listFiles(['--exclude-per-directory=.gitignore'], []))];
   }
   // Returns git options with a private git directory that has a copy of the user's `info/attributes` file.
   const converting = (): GitOptions => {
-    const gitDir = join(attempt, 'take.git');
+    const gitDir = join(attemptDir, 'take.git');
     makeGitDirectory(gitDir, repository, { head: commit, bare: false });
     writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
     return { ...onDisk, gitDir };
   };
   // This file lists the paths that installing dependencies created. They are not part of the agent's change.
-  const prepared = join(attempt, 'prepared');
+  const preparedListPath = join(attemptDir, 'prepared');
   const found = await classifyChanges(
     {
       tree,
       listing,
       base: entries,
-      staged: [earlierIndexPath(attempt), join(tree, '.git', 'index')].flatMap((index) =>
+      staged: [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap((index) =>
         readStagedEntries(index, baseIndex, repository),
       ),
-      prepared: existsSync(prepared) ? splitNul(readFileSync(prepared, 'utf8')) : [],
+      prepared: existsSync(preparedListPath) ? splitNul(readFileSync(preparedListPath, 'utf8')) : [],
       converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },
     async (path) => conversions.drivers.has('lfs') && (await filtersByPath(io, converting(), [path])).get(path) === 'lfs',
@@ -296,7 +296,7 @@ function changedFolders(files: readonly work.FileChange[]): readonly string[] {
   return [...folders].toSorted();
 }
 
-function summary(files: readonly work.FileChange[]): string {
+function summarizePatch(files: readonly work.FileChange[]): string {
   const rows = files.map((file) => `${file.binary ? '-\t-' : `${file.added}\t${file.removed}`}\t${file.path}`);
   return `# The patch is over ${PATCH_BYTES_MAX} bytes and was not kept; lines added and removed by file:\n${rows.join('\n')}\n`;
 }

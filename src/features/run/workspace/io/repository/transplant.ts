@@ -57,7 +57,7 @@ export class Transplant {
   readonly #options: ObjectOptions;
   readonly #plan: TransplantPlan;
   /** The paths whose conflict was resolved with the run's final version. Commits that are copied later must not change them. */
-  readonly #settled = new Set<string>();
+  readonly #resolvedPaths = new Set<string>();
 
   constructor(io: GitIo, options: ObjectOptions, plan: TransplantPlan) {
     [this.#io, this.#options, this.#plan] = [io, options, plan];
@@ -76,8 +76,9 @@ export class Transplant {
     let base = parent;
     if (merged !== undefined) {
       if (!(await contains(io, options, onto, merged))) return { ok: true, commit: onto };
-      const started = await mergeCommits(io, options, parent, merged);
-      const tree = (await this.#withFiles(started.tree, started.ok ? [] : started.conflicts, commit)) ?? original.tree;
+      const automaticMerge = await mergeCommits(io, options, parent, merged);
+      const tree =
+        (await this.#withFiles(automaticMerge.tree, automaticMerge.ok ? [] : automaticMerge.conflicts, commit)) ?? original.tree;
       if (tree === original.tree) return { ok: true, commit: onto };
       base = await this.#temporaryCommit(tree);
     }
@@ -87,7 +88,7 @@ export class Transplant {
     const resolved = await this.#resolve(rebased?.ok === true ? rebased : await mergeTrees(io, options, sides));
     if (!resolved.ok) return resolved;
     // Once a conflict was resolved, keep even an empty commit, because its trailers record that the task is on the branch.
-    if (this.#settled.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
+    if (this.#resolvedPaths.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
       return { ok: true, commit: onto };
     return { ok: true, commit: await writeCommit(options.objects, { ...original, tree: resolved.tree, parents: [onto] }) };
   }
@@ -102,8 +103,8 @@ export class Transplant {
     if (await contains(io, options, other, head)) return { ok: true, commit: other };
     let merged = await mergeCommits(io, options, head, other);
     for (const base of squashed) {
-      const rest = merged.ok ? merged : await mergeTrees(io, options, { base, onto: other, change: head });
-      if (rest.ok) merged = rest;
+      const retried = merged.ok ? merged : await mergeTrees(io, options, { base, onto: other, change: head });
+      if (retried.ok) merged = retried;
     }
     const resolved = await this.#resolve(merged);
     if (!resolved.ok) return resolved;
@@ -127,11 +128,11 @@ export class Transplant {
     const [io, options] = [this.#io, this.#options];
     const { tip, upstream, leftOut, heads = [] } = this.#plan;
     const conflicts = merged.ok ? [] : merged.conflicts;
-    const paths = new Set([...conflicts, ...this.#settled]);
+    const paths = new Set([...conflicts, ...this.#resolvedPaths]);
     if (paths.size === 0) return merged;
     const blocked = { ok: false, conflicts } as const;
     if (upstream === null) return blocked;
-    const isInTheWay = (other: Merged): boolean => !other.ok && other.conflicts.some((path) => paths.has(path));
+    const conflictsInPaths = (other: Merged): boolean => !other.ok && other.conflicts.some((path) => paths.has(path));
     // Do not overwrite edits to these paths that someone other than Skein committed and that the run has not merged.
     for (const head of heads) {
       const committers = await gitOk(
@@ -141,10 +142,10 @@ export class Transplant {
       );
       if (committers.split('\n').some((email) => email !== '' && email !== GIT_EMAIL)) return { ...blocked, merge: head };
     }
-    const whole = await mergeCommits(io, options, tip, upstream);
-    if (isInTheWay(whole)) return { ...blocked, merge: upstream };
+    const runWithUpstream = await mergeCommits(io, options, tip, upstream);
+    if (conflictsInPaths(runWithUpstream)) return { ...blocked, merge: upstream };
 
-    let source = await this.#temporaryCommit(whole.tree);
+    let source = await this.#temporaryCommit(runWithUpstream.tree);
     const upstreamFiles = await listTreeFiles(io, options, (await readCommit(io, upstream, options)).tree);
     for (const { commit, task } of leftOut.toReversed()) {
       const { parents } = await readCommit(io, commit, options);
@@ -152,16 +153,16 @@ export class Transplant {
       const applied = await mergeTrees(io, options, { base: parents[0]!, onto: upstream, change: commit });
       const files = await listTreeFiles(io, options, applied.tree);
       // Skip a left-out task that does not affect these files, or whose change the target branch already has.
-      if (!isInTheWay(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
+      if (!conflictsInPaths(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
       const reverted = await mergeTrees(io, options, { base: commit, onto: source, change: parents[0]! });
-      if (isInTheWay(reverted)) return { ...blocked, entangled: task };
+      if (conflictsInPaths(reverted)) return { ...blocked, entangled: task };
       source = await this.#temporaryCommit(reverted.tree);
     }
     // If the run has no merge commit, the conflict was never resolved. The target branch may have deliberately reverted an
     // earlier task.
     if ((await gitOk(io, ['rev-list', '--merges', '--first-parent', '-1', tip, `^${upstream}`], options)) === '') return blocked;
     const tree = await this.#withFiles(merged.tree, paths, source);
-    for (const path of tree === null ? [] : paths) this.#settled.add(path);
+    for (const path of tree === null ? [] : paths) this.#resolvedPaths.add(path);
     return tree === null ? blocked : { ok: true, tree };
   }
 

@@ -34,20 +34,23 @@ export async function editTree(
 ): Promise<string | null> {
   const writer = new TreeWriter(tree);
   // Applies edits, whose paths are relative to one folder, to that folder's tree, and recurses into its subfolders.
-  const edit = async (sha: string | undefined, own: readonly (readonly [string, TreeEntry | null])[]): Promise<Tree | null> => {
+  const edit = async (
+    sha: string | undefined,
+    folderEdits: readonly (readonly [string, TreeEntry | null])[],
+  ): Promise<Tree | null> => {
     const entries = new Map(await readTreeEntries(io, options, sha));
-    const inner = new Map<string, (readonly [string, TreeEntry | null])[]>();
-    for (const [path, entry] of own) {
+    const editsBySubfolder = new Map<string, (readonly [string, TreeEntry | null])[]>();
+    for (const [path, entry] of folderEdits) {
       const slash = path.indexOf('/');
       const name = slash < 0 ? path : path.slice(0, slash);
-      if (slash >= 0) inner.set(name, [...(inner.get(name) ?? []), [path.slice(slash + 1), entry]]);
+      if (slash >= 0) editsBySubfolder.set(name, [...(editsBySubfolder.get(name) ?? []), [path.slice(slash + 1), entry]]);
       else if (entries.get(name)?.mode === FOLDER) return null;
       else if (entry === null) entries.delete(name);
       else entries.set(name, entry);
     }
-    for (const [name, below] of inner) {
+    for (const [name, subfolderEdits] of editsBySubfolder) {
       const folder = entries.get(name);
-      const edited = folder === undefined || folder.mode === FOLDER ? await edit(folder?.sha, below) : null;
+      const edited = folder === undefined || folder.mode === FOLDER ? await edit(folder?.sha, subfolderEdits) : null;
       if (edited === null) return null;
       writer.put(entries, name, edited);
     }
@@ -74,18 +77,20 @@ export async function mergeDisjoint(
   const writer = new TreeWriter(base);
   // Merges one folder. The arguments are its tree ids in the base, ours and theirs, or undefined where it does not exist.
   const merge = async (...shas: readonly (string | undefined)[]): Promise<Tree | null> => {
-    const [from = EMPTY, left = EMPTY, right = EMPTY] = await Promise.all(shas.map((sha) => readTreeEntries(io, options, sha)));
-    const entries = new Map(left);
-    for (const name of new Set([...from.keys(), ...right.keys()])) {
-      const [was, mine, other] = [from.get(name), left.get(name), right.get(name)];
-      if (isSame(was, other)) continue;
-      if (isSame(was, mine)) {
-        if (other === undefined) entries.delete(name);
-        else entries.set(name, other);
+    const [baseEntries = EMPTY, ourEntries = EMPTY, theirEntries = EMPTY] = await Promise.all(
+      shas.map((sha) => readTreeEntries(io, options, sha)),
+    );
+    const entries = new Map(ourEntries);
+    for (const name of new Set([...baseEntries.keys(), ...theirEntries.keys()])) {
+      const [baseEntry, ourEntry, theirEntry] = [baseEntries.get(name), ourEntries.get(name), theirEntries.get(name)];
+      if (isSame(baseEntry, theirEntry)) continue;
+      if (isSame(baseEntry, ourEntry)) {
+        if (theirEntry === undefined) entries.delete(name);
+        else entries.set(name, theirEntry);
         continue;
       }
-      const areFolders = mine?.mode === FOLDER && other?.mode === FOLDER && (was?.mode ?? FOLDER) === FOLDER;
-      const merged = areFolders ? await merge(was?.sha, mine.sha, other.sha) : null;
+      const areFolders = ourEntry?.mode === FOLDER && theirEntry?.mode === FOLDER && (baseEntry?.mode ?? FOLDER) === FOLDER;
+      const merged = areFolders ? await merge(baseEntry?.sha, ourEntry.sha, theirEntry.sha) : null;
       if (merged === null) return null;
       writer.put(entries, name, merged);
     }
@@ -148,7 +153,7 @@ class TreeWriter {
     }
     const object = looseObject('tree', content, this.#sampleId);
     this.#objects.push(object);
-    remember(object.sha, new Map(sorted));
+    cacheTree(object.sha, new Map(sorted));
     return object.sha;
   }
 }
@@ -180,11 +185,11 @@ async function load(io: GitIo, options: GitOptions, root: string, deep: boolean)
     byPath.set(`${path}/`, folder);
     trees.set(entry.sha, folder);
   }
-  for (const [sha, tree] of trees) remember(sha, tree);
+  for (const [sha, tree] of trees) cacheTree(sha, tree);
   return trees;
 }
 
-function remember(sha: string, tree: Tree): void {
+function cacheTree(sha: string, tree: Tree): void {
   if (treeCache.has(sha)) return;
   if (cachedEntries + tree.size > ENTRIES_MAX) {
     treeCache.clear();

@@ -35,12 +35,12 @@ const FENCE_FILE = 'fence';
  * The path of the git index that is saved right after checkout, in the attempt's directory, where the agent cannot write. With
  * this index, `take.ts` has to read only the files that were modified since.
  */
-export const baseIndexPath = (attempt: string, base: string): string => join(attempt, `${base}.index`);
+export const baseIndexPath = (attemptDir: string, base: string): string => join(attemptDir, `${base}.index`);
 /**
  * The path of a saved git index that contains an earlier attempt's change. It exists only if the workspace started with that
  * change applied.
  */
-export const earlierIndexPath = (attempt: string): string => join(attempt, 'earlier.index');
+export const earlierIndexPath = (attemptDir: string): string => join(attemptDir, 'earlier.index');
 
 /**
  * Git configuration of the workspace. An agent can commit without setting `user.name`, and commits are not signed and start no
@@ -70,35 +70,42 @@ const CLONE_CONFIG: readonly string[] = [
  */
 export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return (payload, io) => {
-    const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
-    return serialized(attempt, () => make(attempt, payload, io));
+    const attemptDir = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
+    return serialized(attemptDir, () => createWorkspace(attemptDir, payload, io));
   };
 
-  async function make(attempt: string, payload: work.WorkspacePayload, io: ActivityIo): Promise<work.WorkspaceResult> {
+  async function createWorkspace(
+    attemptDir: string,
+    payload: work.WorkspacePayload,
+    io: ActivityIo,
+  ): Promise<work.WorkspaceResult> {
     const started = performance.now();
     const repository = await repositoryAt(io, payload.repository);
-    const tree = join(attempt, 'tree');
+    const tree = join(attemptDir, 'tree');
     // Remove whatever a crashed try left, so that the same payload always gives the same clean workspace.
-    await removeAttempt(attempt, options.places);
-    mkdirSync(attempt, { recursive: true });
-    writeFileSync(join(attempt, FENCE_FILE), String(payload.fence));
-    const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
-    const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
+    await removeAttempt(attemptDir, options.places);
+    mkdirSync(attemptDir, { recursive: true });
+    writeFileSync(join(attemptDir, FENCE_FILE), String(payload.fence));
+    const earlierTree = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
+    const checkoutRequest = { into: tree, tree: earlierTree ?? payload.base, head: payload.base, config: CLONE_CONFIG };
     // Reuses a spare checkout if there is one. `inTree` has the git options for the checkout, and `index` the bytes of its index.
-    const { inTree, index } = await checkOutPooled(io, repository, wanted);
+    const { inTree, index } = await checkOutPooled(io, repository, checkoutRequest);
     writeFileSync(join(tree, '.git', 'info', 'exclude'), excludeRules(repository));
-    if (earlier !== null) {
+    if (earlierTree !== null) {
       // Keep the earlier change as uncommitted edits, with HEAD and the index at the base.
       await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
-      writeFileSync(earlierIndexPath(attempt), index);
+      writeFileSync(earlierIndexPath(attemptDir), index);
     }
-    writeFileSync(baseIndexPath(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
+    writeFileSync(
+      baseIndexPath(attemptDir, payload.base),
+      earlierTree === null ? index : readFileSync(join(tree, '.git', 'index')),
+    );
     if (options.prepare !== undefined) {
       await options.prepare(payload, tree, io);
-      const prepared = untracked(tree, parseIndex(index, repository.objectFormat)!);
-      if (prepared.length > 0) writeFileSync(join(attempt, 'prepared'), prepared.join('\0'));
+      const prepared = listUntracked(tree, parseIndex(index, repository.objectFormat)!);
+      if (prepared.length > 0) writeFileSync(join(attemptDir, 'prepared'), prepared.join('\0'));
     }
-    return { path: tree, applied: earlier !== null, ms: Math.round(performance.now() - started) };
+    return { path: tree, applied: earlierTree !== null, ms: Math.round(performance.now() - started) };
   }
 
   /** Returns the tree of `payload.base` with the change of `from` applied, or null if they conflict. */
@@ -125,24 +132,24 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
  */
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {
-    const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
-    await serialized(attempt, async () => {
-      if (readAttemptFence(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
+    const attemptDir = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
+    await serialized(attemptDir, async () => {
+      if (readAttemptFence(attemptDir) <= payload.fence) await removeAttempt(attemptDir, options.places);
     });
     await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
     return null;
   };
 }
 
-function removeAttempt(attempt: string, places: Places): Promise<void> {
-  releaseCheckout(join(attempt, 'tree'));
-  return removeInBackground(attempt, places.trash);
+function removeAttempt(attemptDir: string, places: Places): Promise<void> {
+  releaseCheckout(join(attemptDir, 'tree'));
+  return removeInBackground(attemptDir, places.trash);
 }
 
 /** Returns the fencing token of the attempt that the directory was created for, or 0 if it is not recorded. */
-export function readAttemptFence(attempt: string): number {
+export function readAttemptFence(attemptDir: string): number {
   try {
-    return Number(readFileSync(join(attempt, FENCE_FILE), 'utf8')) || 0;
+    return Number(readFileSync(join(attemptDir, FENCE_FILE), 'utf8')) || 0;
   } catch {
     return 0;
   }
@@ -152,12 +159,12 @@ const queues = new Map<string, Promise<unknown>>();
 
 /** Serializes operations on one directory, because discarding an attempt can overlap with starting the next. */
 async function serialized<T>(directory: string, step: () => Promise<T>): Promise<T> {
-  const turn = (queues.get(directory) ?? Promise.resolve()).then(step, step);
-  queues.set(directory, turn);
+  const operation = (queues.get(directory) ?? Promise.resolve()).then(step, step);
+  queues.set(directory, operation);
   try {
-    return await turn;
+    return await operation;
   } finally {
-    if (queues.get(directory) === turn) queues.delete(directory);
+    if (queues.get(directory) === operation) queues.delete(directory);
   }
 }
 
@@ -165,7 +172,7 @@ async function serialized<T>(directory: string, step: () => Promise<T>): Promise
  * Lists the paths in `tree` that are not in `entries`, including ignored ones. An entirely untracked folder is listed once,
  * ending in `/`.
  */
-function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
+function listUntracked(tree: string, entries: readonly Entry[]): readonly string[] {
   const known = new Set(['.git', ...entries.map(({ path }) => path)]);
   const folders = ancestorFolders(entries);
   const found: string[] = [];

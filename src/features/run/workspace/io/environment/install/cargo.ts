@@ -36,12 +36,12 @@ export const provideCargo: Installer = async (request) => {
     ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
   ]);
   // The result that makes the checkout use the installation in `directory`. Installations are cached by `key`.
-  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+  const resultFor = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { CARGO_HOME: directory },
     directories: [directory],
   });
   const known = await findInstallation(request, key);
-  if (known !== null) return using(known);
+  if (known !== null) return resultFor(known);
 
   const home = request.env.CARGO_HOME ?? join(userHome(request), '.cargo');
   // Try an offline fetch from the user's cache first. Download only if that fails for lack of network access.
@@ -67,7 +67,7 @@ export const provideCargo: Installer = async (request) => {
       for (const name of ['credentials.toml', 'credentials']) await rm(join(directory, name), { force: true });
       return null;
     });
-    return installation.ok ? using(installation.directory) : { problem: installation.problem };
+    return installation.ok ? resultFor(installation.directory) : { problem: installation.problem };
   }
   return {};
 };

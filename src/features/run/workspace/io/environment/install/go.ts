@@ -19,12 +19,12 @@ export const provideGo: Installer = async (request) => {
     ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
   ]);
   // The result that makes the checkout use the module cache in `directory`. Such installations are cached by `key`.
-  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+  const resultFor = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { GOMODCACHE: directory },
     directories: [directory],
   });
   const known = await findInstallation(request, key);
-  if (known !== null) return using(known);
+  if (known !== null) return resultFor(known);
 
   const modules: string[] = [];
   for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentDirectory))
@@ -66,7 +66,7 @@ export const provideGo: Installer = async (request) => {
       }
       return null;
     });
-    return installation.ok ? using(installation.directory) : { problem: installation.problem };
+    return installation.ok ? resultFor(installation.directory) : { problem: installation.problem };
   }
   return {};
 };

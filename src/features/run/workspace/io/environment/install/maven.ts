@@ -38,13 +38,13 @@ export const provideMaven: Installer = async (request) => {
     'maven',
     ...(await Promise.all(poms.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
   ]);
-  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+  const resultFor = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { MAVEN_OPTS: `-Dmaven.repo.local=${directory}` },
     directories: [directory],
   });
   if (satisfied.has(key)) return {};
   const known = await findInstallation(request, key);
-  if (known !== null) return using(known);
+  if (known !== null) return resultFor(known);
 
   const directories = poms.map(parentDirectory);
   const roots = directories.filter((one) => !directories.some((top) => top !== one && (top === '' || one.startsWith(`${top}/`))));
@@ -61,7 +61,7 @@ export const provideMaven: Installer = async (request) => {
     const failed = await resolveDependencies(request, roots, [`-Dmaven.repo.local=${directory}`], tool, NOT_RESOLVED);
     return failed === null ? null : downloadProblem(changed, failed, true);
   });
-  return installation.ok ? using(installation.directory) : { problem: installation.problem };
+  return installation.ok ? resultFor(installation.directory) : { problem: installation.problem };
 };
 
 /**

@@ -30,8 +30,8 @@ export async function installNodeProject(
   project: NodeProject,
   declared: DependencyDeclarations,
 ): Promise<Installation> {
-  const what = join(project.root, 'package.json');
-  const refuse = (why: string): Installation => ({ ok: false, problem: dependencyProblem('unsupported', what, why) });
+  const manifestPath = join(project.root, 'package.json');
+  const refuse = (why: string): Installation => ({ ok: false, problem: dependencyProblem('unsupported', manifestPath, why) });
   if (project.manager === 'bun' || project.manager === 'Yarn 2 or later') return refuse(`the project uses ${project.manager}`);
   if (declared.outside.length > 0) return refuse(`${declared.outside[0]} lies outside the repository`);
   const inputs = await collectInstallInputs(request, project, declared);
@@ -89,7 +89,7 @@ async function tryInstall(
   top: string,
   network: boolean,
 ): Promise<DependencyProblem | null> {
-  const what = join(project.root, 'package.json');
+  const manifestPath = join(project.root, 'package.json');
   for (const name of await readdir(top)) removeAll(join(top, name));
   const isSettings = (path: string): boolean => /^\.(npm|yarn)rc$/.test(posix.basename(path));
   const write = async (path: string, content: string | Buffer, logins: boolean): Promise<void> => {
@@ -118,8 +118,8 @@ async function tryInstall(
   const result = { ...installed, output: errorLines(installed.output).replaceAll(`${top}/`, '') };
   if (!result.ok)
     return INVALID.test(result.output)
-      ? dependencyProblem('broken', what, result.output)
-      : downloadProblem(what, result, network);
+      ? dependencyProblem('broken', manifestPath, result.output)
+      : downloadProblem(manifestPath, result, network);
   for (const [path, content] of inputs) if (logins && isSettings(path)) await write(path, content, false);
 
   const added = [...(await scanInstallation(top)).packages].filter(
@@ -130,15 +130,18 @@ async function tryInstall(
   for (const [path, { name, binaries }] of network ? [] : added) {
     const found = binaries.map((binary) => resolvePackage(top, path, binary));
     if (found.length > 0 && found.every((each) => each === null))
-      return dependencyProblem('needs-network', what, `${binaries[0]}, which ${name} needs, is not in the cache`);
+      return dependencyProblem('needs-network', manifestPath, `${binaries[0]}, which ${name} needs, is not in the cache`);
   }
   const unbuilt = [...new Set(added.flatMap(([, found]) => (found.hasInstallScript ? found.name : [])))];
   if (unbuilt.length > 0) {
     const built = await runPackageManager(request, { ...tool, argv: [...commands.rebuild, ...unbuilt] });
-    if (!built.ok) return downloadProblem(what, { ...built, isMissing: false, output: errorLines(built.output) }, network);
+    if (!built.ok)
+      return downloadProblem(manifestPath, { ...built, isMissing: false, output: errorLines(built.output) }, network);
   }
   const escaping = (await scanInstallation(top)).escaping.find((link) => !before.escaping.includes(link));
-  return escaping === undefined ? null : dependencyProblem('unsupported', what, `${escaping}, which is outside the repository`);
+  return escaping === undefined
+    ? null
+    : dependencyProblem('unsupported', manifestPath, `${escaping}, which is outside the repository`);
 }
 
 /**

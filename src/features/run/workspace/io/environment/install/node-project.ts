@@ -101,14 +101,14 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
   const manifests = new Map<string, Table | null>();
   const files = new Map<string, Buffer>();
   const outside: string[] = [];
-  const add = async (path: string): Promise<boolean> => {
+  const addFile = async (path: string): Promise<boolean> => {
     const bytes = await readCheckoutBytes(top, path);
     if (bytes !== null) files.set(path, bytes);
     return bytes !== null;
   };
   const addDirectory = async (directory: string): Promise<void> => {
     for (const entry of await readdir(join(top, directory), { withFileTypes: true }).catch(() => []))
-      if (entry.isFile()) await add(join(directory, entry.name));
+      if (entry.isFile()) await addFile(join(directory, entry.name));
       else if (entry.isDirectory() && !/^(node_modules|\.git)$/.test(entry.name)) await addDirectory(join(directory, entry.name));
   };
   const directories = new Set(project.members);
@@ -126,16 +126,16 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
       const path = posix.join(directory, local[2]!).replace(/\/$/, '').replace(/^\.$/, '');
       if (/^[/~]/.test(local[2]!)) continue;
       if (/^\.\.(\/|$)/.test(path)) outside.push(local[0]);
-      else if (!(await add(path)) && existsSync(join(top, path, 'package.json'))) {
+      else if (!(await addFile(path)) && existsSync(join(top, path, 'package.json'))) {
         directories.add(path);
         // npm links a local directory, but the other package managers copy it and so need its files.
         if (project.manager !== 'npm' && local[1] !== 'link' && path !== project.root) await addDirectory(path);
       }
     }
   }
-  if (project.lock !== null) await add(project.lock);
+  if (project.lock !== null) await addFile(project.lock);
   if (project.manager === 'pnpm') {
-    await add(join(project.root, 'pnpm-workspace.yaml'));
+    await addFile(join(project.root, 'pnpm-workspace.yaml'));
     await addDirectory(join(project.root, 'patches'));
   }
   return { manifests, files, outside };

@@ -14,7 +14,7 @@ import { installOnce, installationKey } from './store.ts';
  * A Python script that prints one character per requirement argument: 1 if it is met, 0 if not, ? if it does not parse. It then
  * prints the interpreter's path and version.
  */
-const SATISFIED = `
+const CHECK_REQUIREMENTS_SCRIPT = `
 import sys
 from importlib.metadata import version, PackageNotFoundError
 try: from packaging.requirements import Requirement
@@ -45,29 +45,35 @@ export const providePython: Installer = async (request) => {
   if (/\b(pip3?|uv|poetry|pdm)\b[^;&|]*\s(install|sync)\b/.test(request.setup ?? '')) return {};
   const groups: Group[] = [];
   for (const path of await changedManifests(request, findManifests(request, PYTHON_MANIFEST))) {
-    const users = await readCheckoutText(request.repository, path);
-    const before = await parseRequirements(path, users ?? '').catch(() => new Map<string, string[]>());
+    const userText = await readCheckoutText(request.repository, path);
+    const before = await parseRequirements(path, userText ?? '').catch(() => new Map<string, string[]>());
     const after = await parseRequirements(path, (await readCheckoutText(request.clone, path)) ?? '').catch(
       (error: Error) => error,
     );
     if (after instanceof Error) return { problem: dependencyProblem('broken', path, after.message) };
-    const isSide = /(^|\/)(docs?|examples?|benchmarks?)\//.test(path);
+    const isAuxiliary = /(^|\/)(docs?|examples?|benchmarks?)\//.test(path);
     for (const [name, list] of after) {
       const old = before.get(name) ?? [];
       const added = list.filter((each) => !old.includes(each));
-      if (added.length > 0) groups.push({ path, isRequired: name === REQUIRED && !isSide, before: old, added });
+      if (added.length > 0) groups.push({ path, isRequired: name === REQUIRED && !isAuxiliary, before: old, added });
     }
   }
   if (groups.length === 0) return {};
 
-  const what = groups[0]!.path;
+  const manifestPath = groups[0]!.path;
   // `extra` has the environment variables that checks get, which locate the user's virtual environment.
-  const { extra } = await languageEnv(request.clone, request.repository, parentDirectory(what), request.prepared, request.env);
+  const { extra } = await languageEnv(
+    request.clone,
+    request.repository,
+    parentDirectory(manifestPath),
+    request.prepared,
+    request.env,
+  );
   const python = extra.VIRTUAL_ENV === undefined ? 'python3' : join(extra.VIRTUAL_ENV, 'bin', 'python');
-  const asked = [...new Set(groups.flatMap(({ before, added }) => [...before, ...added]))];
-  const answer = await runPackageManager(request, { argv: [python, '-c', SATISFIED, ...asked], network: false });
-  if (!answer.ok) return { problem: dependencyProblem('unsupported', what, answer.output) };
-  const isUnmet = (requirement: string): boolean => answer.stdout[asked.indexOf(requirement)] === '0';
+  const queried = [...new Set(groups.flatMap(({ before, added }) => [...before, ...added]))];
+  const probe = await runPackageManager(request, { argv: [python, '-c', CHECK_REQUIREMENTS_SCRIPT, ...queried], network: false });
+  if (!probe.ok) return { problem: dependencyProblem('unsupported', manifestPath, probe.output) };
+  const isUnmet = (requirement: string): boolean => probe.stdout[queried.indexOf(requirement)] === '0';
   // An optional group is considered in use if the user's environment meets its previous requirements. A new optional group counts
   // if the path of its manifest contains "test".
   const isUsed = ({ path, isRequired, before }: Group): boolean =>
@@ -79,18 +85,18 @@ export const providePython: Installer = async (request) => {
   );
   if (missing.length === 0) return { notes };
   const local = missing.find((requirement) => /@\s*(file:|[./{$])/.test(requirement));
-  if (local !== undefined) return { notes, problem: dependencyProblem('unsupported', what, `${local} is a local path`) };
+  if (local !== undefined) return { notes, problem: dependencyProblem('unsupported', manifestPath, `${local} is a local path`) };
 
   // Use the real interpreter rather than a pyenv shim, which would rewrite its own directory after running pip.
-  const interpreter = answer.stdout.split('\n')[1] ?? python;
-  const key = installationKey(['python', answer.stdout.slice(asked.length), ...missing]);
+  const interpreter = probe.stdout.split('\n')[1] ?? python;
+  const key = installationKey(['python', probe.stdout.slice(queried.length), ...missing]);
   const installation = await installOnce(request, key, async (directory) => {
     const offline = await install(request, interpreter, directory, missing, false);
     const done =
       offline.ok || offline.isMissing || !request.online
         ? offline
         : await install(request, interpreter, directory, missing, true);
-    return done.ok ? null : downloadProblem(what, done, done !== offline);
+    return done.ok ? null : downloadProblem(manifestPath, done, done !== offline);
   });
   if (!installation.ok) return { notes, problem: installation.problem };
   const { directory } = installation;
