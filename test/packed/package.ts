@@ -1,16 +1,21 @@
 /** The package as users get it: installed globally from a git URL, then packed and installed in an empty directory. */
 import { execFile, execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { git, temporary } from '../features/run/repositories.ts';
+import { SOAK } from '../seeds.ts';
 
 const HERE = fileURLToPath(new URL('../..', import.meta.url));
 const NPM_MS_MAX = 900_000; // an install from git fetches the build tools and builds, beside other tests
 const NPM_BYTES_MAX = 16 * 1024 * 1024; // `pack --json` lists every file
 const run = promisify(execFile);
 const QUIET = ['--prefer-offline', '--no-audit', '--no-fund', '--no-save', '--loglevel=error', '--fetch-retries=0'];
+const BUILD_TOOLS = ['node', 'typescript', '@types/node'];
+/** The code that the build runs or bundles. */
+const BUILD_SOURCES = ['tools/pack*', 'tools/console*', 'src/surfaces/console/page', ':!*.test.ts'];
+const IMPORT = "(^(import|export|[}]).* from |^@?import |import[(])'[^']+'";
 
 export interface Installed {
   /** An npm project of its own that depends on skein alone. */
@@ -75,13 +80,33 @@ function snapshot(top: string): string {
   const listed = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
   for (const path of git(HERE, ...listed).split('\0'))
     if (path !== '' && existsSync(join(HERE, path))) cpSync(join(HERE, path), join(top, path), { recursive: true });
+  if (!SOAK) shortenBuild(top);
   for (const args of [
     ['init', '-q'],
+    ['config', 'core.compression', '0'], // npm clones it several times
+    ['config', 'pack.window', '0'],
     ['add', '-A'],
     ['commit', '-q', '-m', 'snapshot'],
   ])
     git(top, ...args);
   return top;
+}
+
+/**
+ * Drops the two most expensive steps of an install from git: type checking, and installing the development dependencies that the build
+ * does not load. Neither changes `dist/`, and the gate covers both with `npm ci` and `npm run verify`.
+ */
+function shortenBuild(top: string): void {
+  const edit = (file: string, change: (json: Record<string, object>) => object): void => {
+    const json = JSON.parse(readFileSync(join(top, file), 'utf8')) as Record<string, object>;
+    writeFileSync(join(top, file), JSON.stringify({ ...json, ...change(json) }, null, 2));
+  };
+  edit('tsconfig.base.json', ({ compilerOptions }) => ({ compilerOptions: { ...compilerOptions, noCheck: true } }));
+  const imports = git(HERE, '-c', 'safe.directory=*', 'grep', '--untracked', '-hoE', IMPORT, '--', ...BUILD_SOURCES);
+  const isNeeded = (name: string): boolean => BUILD_TOOLS.includes(name) || new RegExp(`'${name}['/]`).test(imports);
+  edit('package.json', ({ devDependencies }) => ({
+    devDependencies: Object.fromEntries(Object.entries(devDependencies!).filter(([name]) => isNeeded(name))),
+  }));
 }
 
 function hasRegistry(cwd: string): Promise<boolean> {

@@ -12,6 +12,7 @@ import { Check } from 'typebox/value';
 import { beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import type { RunSummary } from '../../src/surfaces/shared/index.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
+import { COMPILED } from '../features/run/process.ts';
 import { CALCULATOR, git, repository, temporary } from '../features/run/repositories.ts';
 import { fromNpm, type Installed, installPacked, npm, packagesBelow } from './package.ts';
 import { FRAMEWORK_FILES } from './frameworks.ts';
@@ -32,17 +33,26 @@ const BUN_PACKAGE = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 
 const JEST = '30.5.2';
 const OLDEST = '22.18.0';
 const NODE_PACKAGE = `node-${process.platform}-${process.arch}`;
+const INSTALL_MS_MAX = 1_080_000;
 
 let skein: Installed;
+beforeAll(async () => {
+  skein = await installPacked();
+}, INSTALL_MS_MAX);
+
 let pnpm: string | null;
 let yarn: string | null;
 let bun: string | null;
 let oldest: string | null;
 let jest: string | null;
-beforeAll(async () => {
+let hasFetchedTools = false;
+/** Only the suites that use these tools fetch them, so that the smoke tests do not. */
+async function fetchTools(): Promise<void> {
+  if (hasFetchedTools) return;
   const tools = [`pnpm@${PNPM}`, `yarn@${YARN}`, `${BUN_PACKAGE}@${BUN}`, `${NODE_PACKAGE}@${OLDEST}`, `jest@${JEST}`] as const;
-  [skein, [pnpm, yarn, bun, oldest, jest]] = await Promise.all([installPacked(), fromNpm(tools)]);
-}, 1_080_000);
+  [pnpm, yarn, bun, oldest, jest] = await fromNpm(tools);
+  hasFetchedTools = true;
+}
 
 describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
@@ -151,12 +161,16 @@ it('lets a program define rooms and messages of its own, with their types, as th
   const [, source = ''] = /```ts tally\.ts\n([^]*?)```/.exec(page) ?? [];
   writeFileSync(join(skein.app, 'tally.mts'), source);
   const terms = ['--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node', '--typeRoots', TYPES];
-  execFileSync(TSC, ['--ignoreConfig', ...terms, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
+  // Each of the compiler's threads would evaluate the libraries' types again.
+  const cheaply = ['--singleThreaded', '--skipDefaultLibCheck'];
+  execFileSync(TSC, ['--ignoreConfig', ...terms, ...cheaply, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
   const said = (): string => execFileSync(process.execPath, ['tally.mjs'], { cwd: skein.app, encoding: 'utf8' });
   expect([said(), said()]).toEqual(['2\n', '2\n']);
 });
 
 describe('in the project of an application', () => {
+  beforeAll(fetchTools, INSTALL_MS_MAX);
+
   const project = (name: string): string => {
     const cwd = join(skein.app, name);
     mkdirSync(join(cwd, 'node_modules'), { recursive: true });
@@ -165,7 +179,12 @@ describe('in the project of an application', () => {
     return cwd;
   };
   const node = (cwd: string, ...args: string[]): string =>
-    execFileSync(process.execPath, args, { cwd, encoding: 'utf8', stdio: 'pipe', env: { PATH: process.env['PATH'] } });
+    execFileSync(process.execPath, args, {
+      cwd,
+      encoding: 'utf8',
+      stdio: 'pipe',
+      env: { PATH: process.env['PATH'], ...COMPILED },
+    });
 
   it('a fleet answers inside Hono and Express, also when esbuild has bundled them', async ({ annotate }) => {
     await annotate('bundles a server twice and runs it three times');
@@ -236,7 +255,7 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
       const cwd = join(skein.app, name);
       mkdirSync(join(cwd, '.skein'), { recursive: true });
       writeFileSync(join(cwd, 'shop.ts'), source);
-      const env = { PATH: process.env['PATH'], SHOP_NATS: server.url };
+      const env = { PATH: process.env['PATH'], ...COMPILED, SHOP_NATS: server.url };
       const child = spawn(process.execPath, ['shop.ts', name], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
       started.push(child);
       return child;
@@ -321,6 +340,8 @@ async function runIn(
 }
 
 describe.concurrent('in the repositories of others', () => {
+  beforeAll(fetchTools, INSTALL_MS_MAX);
+
   it('a package with node --test: the honest change lands, the other does not, and a second look comes from the cache', async ({
     annotate,
   }) => {
