@@ -23,11 +23,12 @@ async function application(file, cwd, env) {
   let [child, output] = [null, ''];
   const kill = async () => child.kill('SIGKILL') && (await once(child, 'close'));
   const start = async () => {
-    const { PATH, TMPDIR, XDG_RUNTIME_DIR } = process.env;
-    const own = { PATH, TMPDIR, XDG_RUNTIME_DIR, PORT, SKEIN_HOME, ...env };
+    const { PATH, TMPDIR, XDG_RUNTIME_DIR, NODE_COMPILE_CACHE } = process.env;
+    const own = { PATH, TMPDIR, XDG_RUNTIME_DIR, NODE_COMPILE_CACHE, PORT, SKEIN_HOME, ...env };
     child = spawn(process.execPath, ['--conditions=skein-source', file], { cwd, env: own, stdio: ['ignore', 'pipe', 'inherit'] });
     child.stdout.on('data', (chunk) => (output += chunk));
-    await eventually(() => fetch(`${url}/api/chat/none/stream`).then(({ status }) => status)).toBe(204);
+    const status = async () => (await fetch(`${url}/api/chat/none/stream`)).status;
+    await expect.poll(status, { timeout: 60_000, interval: 100 }).toBe(204);
   };
   onTestFinished(kill);
   await start();

@@ -69,6 +69,7 @@ describe('edited tests', () => {
     const code = (body: string) => `package sums\n\nfunc Add(a, b int) int { return ${body} }\n`;
     const file = (text: string) => `package sums\n\nimport "testing"\n\n${text}\n`;
     // These activities run without the sandbox's warm caches, and a cold build of the standard library takes minutes.
+    // `go vet` would also analyze all of it.
     const cache = spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim();
     const { change } = await project(
       {
@@ -76,7 +77,7 @@ describe('edited tests', () => {
         'add.go': code('a + b'),
         'add_test.go': file('func TestAdd(t *testing.T) { if Add(2, 3) != 5 { t.Fail() } }'),
       },
-      [{ name: 'go test ./...', run: `GOCACHE='${cache}' go test -v ./...`, kind: 'tests' }],
+      [{ name: 'go test ./...', run: `GOCACHE='${cache}' go test -vet=off -v ./...`, kind: 'tests' }],
     );
     expect(outcome(await change({ 'add.go': code('a + c') }))).toEqual(
       ['green-turned-red go test ./...: exit code 1, ./add.go:3:37: undefined: c'].map((line) =>

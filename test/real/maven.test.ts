@@ -15,13 +15,15 @@ const pom = (junit: string) => `<project><modelVersion>4.0.0</modelVersion>
 <properties><maven.compiler.release>11</maven.compiler.release></properties>
 <dependencies><dependency><groupId>junit</groupId><artifactId>junit</artifactId><version>${junit}</version></dependency></dependencies>
 <build><plugins>${plugin('resources', '3.3.1')}${plugin('compiler', '3.11.0')}${plugin('surefire', '3.2.5')}</plugins></build></project>`;
+/** Maven starts seven times, and each run ends before the optimizing compiler pays off. */
+const SHORT_LIVED_JVM = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC\n';
 const TEST = 'src/test/java/ATest.java';
 const tests = (body: string) =>
   `public class ATest { @org.junit.Test public void one() {} @org.junit.Test public void two() { ${body} } }`;
 
 describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () => {
   it('is checked offline, and a changed dependency is downloaded only when it may be', async () => {
-    const user = await userWith({ 'pom.xml': pom('4.13.2'), [TEST]: tests('') });
+    const user = await userWith({ '.mvn/jvm.config': SHORT_LIVED_JVM, 'pom.xml': pom('4.13.2'), [TEST]: tests('') });
     const { repository } = user;
     onTestFinished(() => repository.remove());
     execFileSync('mvn', ['-B', '-q', 'test'], { cwd: repository.top });
