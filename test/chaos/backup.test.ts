@@ -44,7 +44,9 @@ it('a run that is backed up while it works is gone on with in another place, at 
   const top = repository('backup-live', FILES);
   const tasks = TASKS.map((id) => `- [ ] ${id} (id: ${id}, claims: ${id}.txt)`).join('\n');
   writeFileSync(join(top, 'tasks.md'), `${tasks}\n`);
-  const line = 'for f in a b c d; do [ "$f" = "$(echo {task} | cut -c1)" ] && echo after >> $f.txt; done; sleep 1';
+  const hurry = join(temporary('hurry'), 'now'); // agents are slow only while there are backups to take
+  const edit = 'for f in a b c d; do [ "$f" = "$(echo {task} | cut -c1)" ] && echo after >> $f.txt; done';
+  const line = `${edit}; test -e ${hurry} || sleep 1`;
   const args = ['run', 'tasks.md', '--agent', line, '--max-agents', '1', '--check', 'sh check.sh', '--no-sandbox'];
   const run = spawn(process.execPath, argv(args), { cwd: top, stdio: ['ignore', 'ignore', 'pipe'] });
   const files: string[] = [];
@@ -58,6 +60,7 @@ it('a run that is backed up while it works is gone on with in another place, at 
     await pause(scaled(900, 500));
     if ((await skein(top, ['backup', file])).status === 0) files.push(file);
   }
+  writeFileSync(hurry, '');
   expect(await over).toBe(0);
   const whole = landedIn(top);
   let interrupted = 0;

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { Halts } from '../../src/platform/halt/halts.ts';
 import { HaltRegister, openOperator, repositoryPlaces } from '../../src/runtime/embedded/index.ts';
-import { type Ended, killHard, leftOver, skein, type Skein, until, wardenOf } from '../features/run/process.ts';
+import { type Ended, killHard, leftOver, skein, type Skein, typedHere, until, wardenOf } from '../features/run/process.ts';
 import { repository } from '../features/run/repositories.ts';
 import { scaled } from '../seeds.ts';
 
@@ -22,6 +22,11 @@ const START_MS = 4000; // from the first line of a command to its first agents, 
 
 const sitting = (top: string, args: readonly string[], pace: string, end = '0'): Skein =>
   skein(top, args, { PACE: pace, END: end });
+/** In this process, for commands that only read or write the record of halts. */
+async function command(top: string, args: readonly string[]): Promise<{ code: number; document: unknown }> {
+  const { code, stdout } = await typedHere(top, args);
+  return { code, document: JSON.parse(stdout) };
+}
 const twoWork = async (running: Skein): Promise<void> => {
   const working = new Set<string>();
   await running.event(({ type, task, state }) => type === 'task' && state === 'working' && working.add(task!).size === 2);
@@ -102,7 +107,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     register.close();
     const last = await sitting(top, ['resume', '1'], '0').ended;
     expect([last.code, last.document.landed]).toEqual([0, 4]);
-    const told = (await skein(top, ['explain', 'halt/1']).ended).document as unknown as { steps: { kind: string }[] };
+    const told = (await command(top, ['explain', 'halt/1'])).document as { steps: { kind: string }[] };
     expect(told.steps.map(({ kind }) => kind).join()).toMatch(/^halt,(acknowledged,)+resume/);
     expect(leftOver(top)).toEqual([]);
   });
@@ -119,7 +124,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect(agents(top)).toEqual([]);
     hung.kill('SIGCONT');
     expect((await hung.ended).document.phase).toBe('stopped');
-    expect((await skein(top, ['resume', 'halt/1', '--yes']).ended).code).toBe(0);
+    expect((await command(top, ['resume', 'halt/1', '--yes'])).code).toBe(0);
 
     const deaf = sitting(top, ['resume', '1'], LONG);
     await deaf.event(({ type, state }) => type === 'task' && state === 'working');
@@ -165,7 +170,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect([refused.code, refused.document.next]).toEqual([3, 'skein resume halt/1']);
     await until('nothing is left', () => leftOver(top).length === 0, 60_000);
     expect((await sitting(top, RUN, LONG).ended).code).toBe(3);
-    expect((await skein(top, ['resume', 'halt/1', '--yes']).ended).code).toBe(0);
+    expect((await command(top, ['resume', 'halt/1', '--yes'])).code).toBe(0);
 
     expect(leftOver(top)).toEqual([]);
   });
@@ -218,7 +223,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect(agents(top)).toEqual([]);
     const ended = await running.ended;
     expect([ended.code, ended.document.phase, ended.document.landed]).toEqual([3, 'stopped', 3]);
-    expect((await skein(top, ['resume', 'halt/2', '--yes']).ended).code).toBe(0);
+    expect((await command(top, ['resume', 'halt/2', '--yes'])).code).toBe(0);
     expect((await sitting(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
   });
 
@@ -239,17 +244,17 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       expect([again.code, again.document.phase]).toEqual([3, 'stopped']);
       const [halt] = (again.document as unknown as { halts: { id: string; scope: string; by: string; ends: string }[] }).halts;
       expect(halt).toMatchObject({ scope: 'venue/x', by: 'rule unknown-position on run/1' });
-      expect((await skein(top, [...halt!.ends.split(' ').slice(1), '--yes']).ended).code).toBe(0);
+      expect((await command(top, [...halt!.ends.split(' ').slice(1), '--yes'])).code).toBe(0);
       expect((await sitting(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
     },
   );
 
   it('ends when two people of different roles have said so, each with a key of their own', { timeout: 300_000 }, async () => {
     const top = repository('halt-two', FILES);
-    const said = async (...args: string[]): Promise<Ended> => skein(top, args).ended;
+    const said = (...args: string[]) => command(top, args);
     const [risk, law] = ['risk', 'law'].map((name) => join(dirname(top), `${name}.key`)) as [string, string];
     const keyOf = async (path: string): Promise<string> =>
-      ((await said('operators', 'key', path)).document as unknown as { publicKey: string }).publicKey;
+      ((await said('operators', 'key', path)).document as { publicKey: string }).publicKey;
     const set = [`risk=${await keyOf(risk)}`, `law=${await keyOf(law)}`, '--needs', '2'];
     expect((await said('operators', 'set', ...set)).code).toBe(0);
     const halts = new Halts(repositoryPlaces(top)); // what `skein resume 1 --limit ...` asks first
@@ -257,7 +262,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect(await halts.refusalToRaise('1', law)).toBeNull();
     expect((await said('halt')).code).toBe(0); // the machine's own key still halts
     expect((await said('resume', 'halt/2', '--yes')).code).toBe(1);
-    const first = (await said('resume', 'halt/2', '--key', risk)).document as unknown as { over: boolean; confirmed: string[] };
+    const first = (await said('resume', 'halt/2', '--key', risk)).document as { over: boolean; confirmed: string[] };
     expect(first).toMatchObject({ over: false, confirmed: ['risk'] });
     expect((await said('resume', 'halt/2', '--key', risk)).document).toMatchObject({ over: false });
     expect((await said('resume', 'halt/2', '--key', law)).document).toMatchObject({ over: true });
@@ -276,7 +281,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const ended = await first.ended;
     expect([ended.document.phase, ended.document.landed]).toEqual(['stopped', 2]);
     expect((await sitting(top, ['resume', '1'], gate).ended).code).toBe(3);
-    expect((await skein(top, ['thaw', 'run/1', '--yes']).ended).code).toBe(0);
+    expect((await command(top, ['thaw', 'run/1', '--yes'])).code).toBe(0);
     expect((await sitting(top, ['resume', '1'], gate).ended).document.landed).toBe(4);
   });
 });
