@@ -146,7 +146,7 @@ function processes(): Process[] {
 
 /** The warden of a host, or null while there is none. */
 export function wardenOf(host: number): number | null {
-  return processes().find(({ parent, args }) => parent === host && /warden\/main\.[jt]s/.test(args))?.pid ?? null;
+  return processes().find(({ parent, args }) => parent === host && /supervisor\/main\.[jt]s/.test(args))?.pid ?? null;
 }
 
 /**
