@@ -8,6 +8,7 @@ import { dirname, join, resolve } from 'node:path';
 import { writeDistManifest } from './dist-manifest.ts';
 import { writeBridges } from './pack/bridges.ts';
 import { compactJavaScript, indentWithTabs } from './pack/compact.ts';
+import { removeInternalComments } from './pack/internal-comments.ts';
 
 rmSync('dist', { recursive: true, force: true });
 const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
@@ -26,12 +27,15 @@ const reached = new Set<string>();
 const ahead = Object.values(exports)
   .flatMap((entry) => (typeof entry === 'string' ? [] : (entry.types ?? [])))
   .map((types) => resolve(types));
+const entryPoints = new Set(ahead);
 for (let file = ahead.pop(); file !== undefined; file = ahead.pop()) {
   if (reached.has(file) || !existsSync(file)) continue;
   reached.add(file);
   for (const [, name] of readFileSync(file, 'utf8').matchAll(/(?:from|import\(?)\s*["'](\.[^"']+)\.[jt]s["']/g))
     ahead.push(resolve(dirname(file), `${name!}.d.ts`));
 }
+// The files directly in dist/ are entry points, or parts of one.
+removeInternalComments([...reached], (path) => entryPoints.has(path) || dirname(path) === resolve('dist'));
 
 for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   const path = join('dist', name);

@@ -73,7 +73,7 @@ const references: Rule = {
     };
     for (const { path } of config.references ?? []) {
       const to = moduleOf(`${resolveImport(file.path, path)}/index.ts`);
-      // A room may have a part that is compiled for a browser.
+      // A module may have a part that is compiled for a browser.
       if (to === null || (to !== from && !mayImport(from, to)))
         report(file.lineOf(`"${path}"`), `${from} may not refer to ${to ?? path}: remove it`);
     }
@@ -261,11 +261,11 @@ const INEXACT = new Set([
   'hypot',
 ]);
 
-/** Calls `look` for every token of the rooms below runtime, tests left out. */
+/** Calls `look` for every token of the modules below runtime, tests left out. */
 function belowRuntime(look: (tokens: readonly Token[], i: number, report: (message: string) => void) => void): Rule['check'] {
   return perFile((file, report) => {
-    const actor = moduleOf(file.path);
-    if (actor === null || !isDeterministic(actor) || !file.isCode || file.isTest) return;
+    const module = moduleOf(file.path);
+    if (module === null || !isDeterministic(module) || !file.isCode || file.isTest) return;
     const { tokens } = file;
     for (let i = 0; i < tokens.length; i++) look(tokens, i, (message) => report(tokens[i]!.line, message));
   });
@@ -280,11 +280,11 @@ const noNode: Rule = {
   name: 'no-node',
   why: 'Deterministic modules run unchanged in the simulation and on any host.',
   check: perFile((file, report) => {
-    const actor = moduleOf(file.path);
-    if (actor === null || !isDeterministic(actor) || !file.isCode || file.isTest) return;
+    const module = moduleOf(file.path);
+    if (module === null || !isDeterministic(module) || !file.isCode || file.isTest) return;
     for (const { specifier, line, dynamic } of file.imports) {
       if (specifier.startsWith('node:'))
-        report(line, `${actor} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
+        report(line, `${module} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
       if (dynamic) report(line, `import(${specifier}) is a promise: import it statically`);
     }
   }),
@@ -515,7 +515,7 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
   },
 ];
 
-/** Modules of the machine and the rooms that may hold them. */
+/** Built-in modules of Node, and the modules of ours that may import them. */
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
   { module: 'node:sqlite', owner: /^runtime\/|\/io$/ },
   { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals)$/ },
@@ -526,12 +526,12 @@ const owners: Rule = {
   name: 'owners',
   why: 'One owner per mechanism: a second implementation is a second set of faults.',
   check: perFile((file, report) => {
-    const actor = moduleOf(file.path);
-    if (actor === null || !file.isCode || file.isTest) return;
+    const module = moduleOf(file.path);
+    if (module === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       const row = MODULE_OWNERS.find((each) => each.module === specifier);
-      if (row !== undefined && !row.owner.test(actor) && !isDeterministic(actor))
-        report(line, `${actor} may not import ${specifier}: use an adapter in runtime or io`);
+      if (row !== undefined && !row.owner.test(module) && !isDeterministic(module))
+        report(line, `${module} may not import ${specifier}: use an adapter in runtime or io`);
     }
     const { tokens } = file;
     let depth = 0;
@@ -542,7 +542,7 @@ const owners: Rule = {
       if (depth > 0 || token.kind !== 'word' || !['function', 'class', 'const'].includes(token.text)) continue;
       const name = tokens[i + 1];
       if (name?.kind !== 'word') continue;
-      const row = OWNERS.find((each) => each.declared.test(name.text) && !each.owner.includes(actor));
+      const row = OWNERS.find((each) => each.declared.test(name.text) && !each.owner.includes(module));
       if (row !== undefined)
         report(name.line, `${name.text} looks like a second ${row.mechanism}: use the one of ${row.owner.join(' or ')}`);
     }
@@ -598,23 +598,23 @@ const licence: Rule = {
   },
 };
 
-const actors: Rule = {
+const modules: Rule = {
   name: 'modules',
   why: 'Every folder in src is a module of the map, with one index and one project.',
   check: (files) => {
     const contents = new Map<string, RepositoryFile[]>();
     for (const file of files) {
-      const actor = moduleOf(file.path);
-      if (actor !== null) contents.set(actor, [...(contents.get(actor) ?? []), file]);
+      const module = moduleOf(file.path);
+      if (module !== null && file.name !== 'README.md') contents.set(module, [...(contents.get(module) ?? []), file]);
     }
-    return [...contents].flatMap(([actor, inside]): Finding[] => {
-      const path = posix.normalize(`src/${actor}`);
-      if (!isModule(actor))
+    return [...contents].flatMap(([module, inside]): Finding[] => {
+      const path = posix.normalize(`src/${module}`);
+      if (!isModule(module))
         return [
           {
             path,
             line: 1,
-            message: `${actor} is not a known module: move its files into one, or add it to tools/tidy/modules.ts with a decision`,
+            message: `${module} is not a known module: move its files into one, or add it to tools/tidy/modules.ts with a decision`,
           },
         ];
       const code = inside.filter((file) => file.isCode && !file.isTest);
@@ -716,7 +716,7 @@ export const RULES: readonly Rule[] = [
   fileNames,
   machinePaths,
   licence,
-  actors,
+  modules,
   typed,
   entry,
   published,

@@ -49,7 +49,7 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
   it('keeps a token that it saved just before its warden was killed', async () => {
     const { path, node, read } = machine({ 'home/state/auth.json': login(0) });
     const state = path('home/state');
-    const imports = `import { spawnSync } from 'node:child_process'; import * as sandbox from '${source('runtime/embedded/warden/sandbox.ts')}';`;
+    const imports = `import { spawnSync } from 'node:child_process'; import * as sandbox from '${source('runtime/embedded/supervisor/sandbox.ts')}';`;
     const request = [
       ['/bin/sh', '-c', `echo '${login(1)}' > auth.json`],
       state,

@@ -86,13 +86,13 @@ it('an erasure removes the temporary files of killed processes', async () => {
   await leave(
     'promises.rm',
     /requests/,
-    'features/fleet/socket-request.ts',
+    'features/fleet/client/socket-request.ts',
     `await m.askSocket('${host}/store.db', 'fleet', 'Quixobar'.repeat(10_000))`,
   );
   const [pending] = await leave(
     'promises.rename',
     /pending/,
-    'features/fleet/fleet-memory-pending.ts',
+    'features/fleet/memory/fleet-memory-pending.ts',
     `await new m.PendingLearns('${home}', 'shop').put('${'a'.repeat(64)}', { text: 'Quixobar' })`,
   );
   truncateSync(pending, '{"text":"Quixobar'.length);
@@ -115,7 +115,7 @@ it("a memory's files are scrubbed after a crash between the erasure and the scru
   await killAt(
     'rmSync',
     /^$/,
-    'features/fleet/fleet-memory.ts',
+    'features/fleet/memory/fleet-memory.ts',
     `const { MemoryIndex } = await import('${SOURCE}features/memory/io/recall/memory-index.ts');
     MemoryIndex.prototype.scrub = die;
     await (await new m.FleetMemory('${home}', 'shop').open()).forgetUser('ann')`,

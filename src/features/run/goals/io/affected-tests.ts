@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { affectedTests, moduleGraph, narrow, runnerOf, testFiles } from '../../checks/io/affected.ts';
+import { affectedTests, moduleGraph, narrow, runnerOf, testFiles } from '../../checks/io/index.ts';
 import { type Checkout, runCheck, type RunCheckOptions } from '../../checks/io/run.ts';
 import type { Checks } from '../../checks/io/checker.ts';
 import { type VerdictWithSpec, testsInState, type Verdict } from '../../checks/io/verdicts.ts';
