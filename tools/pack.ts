@@ -8,7 +8,7 @@ import { dirname, join, resolve } from 'node:path';
 import { writeDistManifest } from './dist-manifest.ts';
 import { writeBridges } from './pack/bridges.ts';
 import { compactJavaScript, indentWithTabs } from './pack/compact.ts';
-import { removeInternalComments } from './pack/internal-comments.ts';
+import { reachableFiles, removeInternalDeclarations } from './pack/declarations.ts';
 
 rmSync('dist', { recursive: true, force: true });
 const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
@@ -23,19 +23,15 @@ const missing = Object.values(exports)
   .flatMap((entry) => (typeof entry === 'string' ? entry : Object.values(entry)))
   .filter((file) => !existsSync(file));
 if (missing.length > 0) throw new Error(`package.json exports ${missing.join(', ')}, which the build did not write`);
-const reached = new Set<string>();
-const ahead = Object.values(exports)
+const entryPoints = Object.values(exports)
   .flatMap((entry) => (typeof entry === 'string' ? [] : (entry.types ?? [])))
   .map((types) => resolve(types));
-const entryPoints = new Set(ahead);
-for (let file = ahead.pop(); file !== undefined; file = ahead.pop()) {
-  if (reached.has(file) || !existsSync(file)) continue;
-  reached.add(file);
-  for (const [, name] of readFileSync(file, 'utf8').matchAll(/(?:from|import\(?)\s*["'](\.[^"']+)\.[jt]s["']/g))
-    ahead.push(resolve(dirname(file), `${name!}.d.ts`));
-}
 // The files directly in dist/ are entry points, or parts of one.
-removeInternalComments([...reached], (path) => entryPoints.has(path) || dirname(path) === resolve('dist'));
+removeInternalDeclarations(
+  reachableFiles(entryPoints),
+  (path) => entryPoints.includes(path) || dirname(path) === resolve('dist'),
+);
+const reached = reachableFiles(entryPoints);
 
 for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   const path = join('dist', name);

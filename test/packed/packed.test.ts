@@ -197,6 +197,16 @@ describe('in the project of an application', () => {
       expect(node(temporary('elsewhere'), join(cwd, file)), file).toBe('hono: hello, express: hello\n');
   });
 
+  it('the declarations of every entry point refer only to declarations that are published', () => {
+    const cwd = project('declarations');
+    const { exports } = JSON.parse(readFileSync(join(skein.package, 'package.json'), 'utf8'));
+    const entries = Object.values(exports).flatMap(({ types }) => (types === undefined ? [] : join(skein.package, types)));
+    const terms = ['--strict', '--noEmit', '--target', 'es2024', '--module', 'nodenext', '--typeRoots', TYPES, '--types', 'node'];
+    const { stdout, status } = spawnSync(TSC, ['--ignoreConfig', ...terms, ...entries], { cwd, encoding: 'utf8' });
+    const isOwn = (line: string) => line.includes('skein/dist/') && !/Cannot find module '[^.]/.test(line); // optional peers
+    expect([status !== null, stdout.split('\n').filter(isOwn)]).toEqual([true, []]);
+  });
+
   it('the types report mistakes with contracts, and accept valid uses', async ({ annotate }) => {
     await annotate('runs the compiler');
     const cwd = project('types');
