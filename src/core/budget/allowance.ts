@@ -7,9 +7,11 @@ import { estimateFlag } from '../kernel/cost-estimate.ts';
 import type { work } from '../contracts/index.ts';
 
 /**
- * Whoever the limits apply to: a run, or the agent programs of a mesh. `used` is the cost and tokens so far for each agent, and
- * `spent` is the total cost so far. In `spec.limits`, `each` limits one attempt, `agents` limits all attempts of a named agent,
- * and `all` and `costMax` limit the whole run.
+ * The party that the limits apply to: a run, or the agent programs of a mesh. `used` has each agent's cost and tokens so far, and
+ * `spent` is the total cost. The fields of `spec.limits` apply to:
+ * - `each`: one attempt.
+ * - `agents`: all attempts of a named agent.
+ * - `all` and `costMax`: the whole run.
  */
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
@@ -17,8 +19,8 @@ export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
 type AttemptUsage = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
   Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
 /**
- * The fields needed from a task. `reviewer` is set while the run's reviewer, an agent that reads each diff, has the task's change
- * to review.
+ * The fields needed from a task. A run may have a *reviewer*, an agent that reads each diff. The field `reviewer` is set while
+ * this task's change awaits that review.
  */
 export interface TaskUsage {
   readonly state: work.TaskState;
@@ -42,8 +44,8 @@ export function findExhaustedLimit(run: Spender, agent: string): work.Over | nul
 }
 
 /**
- * Returns the agent's time limit if it has expired in this session, and otherwise null. The session began at
- * `deadline - limits.wallTime`.
+ * Returns the agent's time limit if it has expired, and otherwise null. The limit counts from the start of the current session,
+ * which is `deadline - limits.wallTime`.
  */
 export function findExhaustedTime({ deadline, spec: { limits } }: work.RunRecord, agent: string, now: number): work.Over | null {
   const max = limits.agents?.find(({ name }) => name === agent)?.wallTime;
@@ -70,9 +72,11 @@ const COST_HEADROOM = 2; // an attempt may cost this many times the most expensi
 const SELF_LIMITING_FORMATS: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
 
 /**
- * Reserves the budget for one more attempt of this agent. An agent that reports no cost is charged its declared price. Any other
- * agent gets an equal share of the unreserved remainder, which is divided among the `slots` attempts that may start now. That
- * share is raised to twice the cost of the agent's most expensive attempt so far, even if fewer attempts can then run at once.
+ * Decides whether one more attempt of this agent may start, and with which budget.
+ * - An agent that reports no cost gets its declared price (`attemptPrice`), if it has one.
+ * - Any other agent gets an equal share of what is neither spent nor reserved, divided among the `slots` attempts that may start
+ * now. A smaller share than twice the cost of its most expensive attempt is raised to that amount, even if fewer attempts can
+ * then run at once.
  *
  * Set `isReviewer` for the run's reviewer, which may have the same name as another agent.
  */
@@ -95,6 +99,7 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
       if (outcome !== 'interrupted') lowestCost = Math.min(lowestCost, cost);
     }
     if (state !== 'preparing' && state !== 'working') continue;
+    // The task's last attempt is running, so its budget is still reserved.
     const held = attempts.at(-1)!;
     reservedByAll += held.budget ?? 0;
     if (held.agent === agent) reservedByAgent += held.budget ?? 0;
@@ -105,8 +110,10 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
     { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: reservedByAll },
   ] as const;
   const smallest = usage === 'claude-stream-json' ? CENT : 1; // Claude Code's budget flag takes whole cents
-  // The smallest useful budget. An agent that stops at its budget needs the cost of its cheapest attempt to finish anything. An
-  // agent that cannot stop needs the cost of its most expensive attempt, or it might overspend.
+  // The smallest useful budget:
+  // - An agent with a fixed `price` needs that price.
+  // - An agent that cannot stop at its budget needs the cost of its most expensive attempt, or it might overspend.
+  // - An agent that can stop needs the cost of its cheapest attempt, or it would finish nothing.
   const minimumBudget =
     price ??
     (!SELF_LIMITING_FORMATS.includes(usage) ? Math.max(1, highestCost) : lowestCost === Infinity ? smallest : lowestCost);
@@ -173,16 +180,17 @@ function findExceededLimit(
 }
 
 /**
- * Describes an exceeded limit and how to continue. For example: `agent claude used 5.2 M tokens, and 5 M is the limit for all of
- * its attempts; continue with skein resume 12 --limit
- * claude.tokens=10M`. In the last argument, `all` is the wording for the whole spender, and `again` is the command that continues
- * its work.
+ * Describes an exceeded limit and how to continue. For example: "agent claude used 5.2 M tokens, and 5 M is the limit for all of
+ * its attempts; continue with skein resume 12 --limit claude.tokens=10M".
+ *
+ * A spender other than a run passes its own wording: `all` replaces "the run", and `again` replaces the resume command.
  */
 export function formatExceededLimit(
   { scope, who, what, used, max, share }: work.Over,
   run: string,
   { all, again }: { readonly all: string; readonly again: string } = { all: 'the run', again: `skein resume ${run}` },
 ): string {
+  // The attempt used up only its allotted share of a limit, so the remedy is fewer parallel agents instead of a higher limit.
   if (share === true)
     return `the agent on task ${who} used ${formatAmount(used, what)}, and ${formatAmount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
   const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[

@@ -1,13 +1,13 @@
 /**
- * Detects an agent that is stuck in a loop, by finding a repeating sequence of output lines. The caller pushes the lines and
- * decides what to do.
+ * Detects an agent that is stuck in a loop, by finding a repeating sequence of output lines. A *round* is one repetition of that
+ * sequence. The caller pushes the lines and decides what to do.
  *
  * Each line is first normalized by masking what varies between rounds: times, durations, ids, token counts, and turn and attempt
  * numbers. Other numbers are kept, because `37 of 500` or `epoch 12` shows progress. A single repeated line, such as a spinner,
  * is not a loop and is left to the time and output limits. The detector would rather miss a loop than stop useful work.
  *
- * It keeps hashes and short samples of the last 512 lines. A line that is not among them costs O(1), and any other 512 integer
- * steps.
+ * It keeps hashes and short samples of the last 512 lines in ring buffers. A new line costs O(1), and a repeated line up to 512
+ * integer comparisons.
  */
 export interface Loop {
   /** The number of lines in one round. */
@@ -19,7 +19,8 @@ export interface Loop {
 
 const PERIOD_MAX = 512; // the longest round: enough for an agent's turn with the output of a test run
 const REPEATS = 12; // polling a starting server can take ten rounds, so the threshold is above that
-const SHORT_FACTOR = 4; // rounds of only two distinct lines are often a protocol, so they must repeat this much more
+// A round of only two distinct lines is often a normal request and reply, so it needs this many times `REPEATS`.
+const SHORT_FACTOR = 4;
 const LINE_MAX = 2_048; // a long line is reduced to this many characters from each end
 const SAMPLE_MAX = 160;
 
@@ -45,9 +46,9 @@ export class LoopDetector {
   readonly #repeats: number;
   readonly #hash = new Int32Array(PERIOD_MAX);
   readonly #sample: string[] = [];
-  /** For each period p, the number of consecutive lines that equalled the line p before them. */
+  /** Indexed by period p: how many lines in a row have each been equal to the line p positions earlier. */
   readonly #streaks = new Int32Array(PERIOD_MAX + 1);
-  /** The count of each hash among the last 512 lines. A line that is not among them resets all periods at once. */
+  /** How often each hash occurs in the last 512 lines. A line with an unseen hash ends all streaks, without any comparison. */
   readonly #hashCounts = new Map<number, number>();
   #hasStreaks = false;
   #count = 0;
@@ -73,6 +74,7 @@ export class LoopDetector {
         continue;
       }
       const streak = ++this.#streaks[period]!;
+      // The first round has nothing to match, so n complete rounds give a streak of `period * (n - 1)`.
       if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1))
         found = this.#confirmLoop(at, period, streak, hash);
     }

@@ -182,7 +182,8 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
 ];
 
 /**
- * Hashes of released contract versions that have since gained only optional fields and values. Policies may still refer to them.
+ * The hashes of earlier released versions of built-in contracts. A stored policy set may still name such a version. That remains
+ * valid, because these contracts have since gained only optional fields and values.
  */
 export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'ba81fb82fb442c42f5e9d776982afc9ac310d0a459ae578ec9414bd8cf7dca95', // fleet.intent.request.v1, minor 0

@@ -1,13 +1,16 @@
 /**
- * The message contracts and stored records of shards, the long-lived processes that negotiate work with each other. Their types
- * keep the prefix `fleet.` for compatibility.
+ * The message contracts and stored records of shards, the long-lived processes that negotiate work with each other. Their type
+ * names keep the prefix `fleet.` for compatibility.
  *
- * Five messages form the protocol: a shard broadcasts a *need*, other shards reply with an *offer*, the first shard sends one of
- * them a *request*, a *handoff* passes work on, and a *delta* replicates a change to an *entity*, which is a record that all
- * shards share. The rest are heartbeats, outcomes, and commands from an application to its own shard.
+ * Five messages form the protocol:
+ * - *need*: a shard broadcasts that it has work for some capability.
+ * - *offer*: a capable shard replies.
+ * - *request*: the first shard assigns the work to one of them, which then *holds* the request under a lease.
+ * - *handoff*: a shard passes work on.
+ * - *delta*: a shard replicates a change to an *entity*, which is a record that all shards share.
  *
- * The shard that accepts a request *holds* it under a lease. One shard leads the *scaling loop*, which starts and retires shards
- * according to load. `closed` makes a schema reject unknown fields.
+ * The rest are heartbeats, outcomes, and commands from an *application* (the user's program) to its own shard. One shard leads
+ * the *scaling loop*, which starts and retires shards according to load. `closed` makes a schema reject unknown fields.
  */
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
@@ -29,6 +32,7 @@ export const CAPABILITIES_MAX = 32;
 export const CAPABILITY = /^[a-z][a-z0-9_]{0,63}$/;
 export const Capability = Type.String({ pattern: CAPABILITY.source });
 
+/** `swat` is a temporary shard that is started for an incident. */
 export const SHARD_KINDS = ['domain', 'geographic', 'workload', 'swat', 'replica'] as const;
 export type ShardKind = (typeof SHARD_KINDS)[number];
 export type ShardStatus = 'starting' | 'active' | 'overloaded' | 'retiring' | 'ended';
@@ -46,7 +50,10 @@ export type Scope = Static<typeof Scope>;
 export const VALUE_CHARS_MAX = 65_536;
 const Value = Type.String({ maxLength: VALUE_CHARS_MAX });
 
-/** The sending shard, given as the envelope's source or the path of that address. See `CONTRACTS_WITH_SENDER`. */
+/**
+ * The sending shard: either the full source address of the envelope, or its last part, such as `shard_abc123`. See
+ * `CONTRACTS_WITH_SENDER`.
+ */
 const sender = Identity;
 
 /** Where a request comes from. */
@@ -109,7 +116,10 @@ const Delta = Type.Object(
     changes: Document,
     /** A counter for each entity and sender. Updates are ordered by these counters, never by wall-clock time. */
     version: Count,
-    /** A version vector with the latest version that the sender had seen from each other shard. This update supersedes those. */
+    /**
+     * A version vector: for each other shard, the latest `version` that the sender had seen. This update supersedes the updates
+     * that the vector covers.
+     */
     seen: Type.Optional(recordSchema<number>(Count)),
   },
   closed,
@@ -140,14 +150,15 @@ const Shard = Type.Object(
     holds: Type.Array(Type.Object({ id: Key, fence: Count }, closed), { maxItems: HELD_MAX }),
     /** The number of held requests for each capability. */
     busy: recordSchema<number>(Count),
-    /** The shard that this one was started to relieve. */
+    /** If this shard was started to take load off another one, that shard. */
     origin: Type.Optional(Identity),
     /**
-     * A checksum of the sender's entity updates that are still current. A peer that computes a different checksum sets `missed`
-     * in its own heartbeat, to have the updates resent.
+     * `words` is a checksum of the sender's entity updates that have not been superseded. A peer that computes a different
+     * checksum has lost an update. It then sets `missed` in its own heartbeat, to have the updates resent.
      */
     words: Count,
     missed: Type.Optional(Type.Literal(true)),
+    // When the shard started.
     since: Time,
     /** Why the shard takes no work at present. Requests that no other shard can serve wait for this shard. */
     paused: Type.Optional(Type.Unsafe<Pause>(Type.Enum(['halted', 'standby']))),
@@ -157,8 +168,8 @@ const Shard = Type.Object(
      */
     role: Type.Optional(Key),
     /**
-     * How much later than usual the shard's next heartbeat may come. If this is absent, the shard expects every peer to send
-     * heartbeats at the usual rate.
+     * How much later than usual the shard's next heartbeat may come. A shard that omits this field does not slow its heartbeats,
+     * and expects the same of its peers.
      */
     quiet_ms: Type.Optional(Span),
     /** Asks for a heartbeat in reply. */
@@ -177,8 +188,8 @@ const Outcome = Type.Object(
     result: Type.Optional(Value),
     detail: Type.Optional(Type.String({ maxLength: 4096 })),
     /**
-     * Set if repeating the request is pointless, because the handler rejected the request (status `failed`) or this shard denies
-     * access (status `refused`).
+     * Set if repeating the request is pointless. With the status `failed`, the handler rejected the request. With `refused`, this
+     * shard denies access.
      */
     final: Type.Optional(Type.Literal(true)),
   },
@@ -342,14 +353,14 @@ export const ENDED_TABLE = 'ended';
 
 /** The table with one `EntityRecord` for each shared entity. */
 export const ENTITY_TABLE = 'entity';
-/** A value that the shard `by` wrote to a field at its `version`. `seen` is the version vector that it had then. */
+/** One write to an entity's field. `by` is the writing shard, and `version` and `seen` are those of its `Delta`. */
 export interface FieldWrite {
   readonly by: string;
   readonly version: number;
   readonly seen: Readonly<Record<string, number>>;
   readonly value: Json;
 }
-/** A field of an entity, as a multi-value register. */
+/** A field of an entity. It is a multi-value register: concurrent writes are all kept until a later write supersedes them. */
 export interface Field {
   /** The field's current values. There are several after concurrent writes. */
   readonly said: readonly FieldWrite[];

@@ -8,13 +8,13 @@ import { closed, Document, Sha256, Time, ShortText } from './field-schemas.ts';
 
 const Take = Type.Object({ type: ShortText, data: Document }, closed);
 export type Take = Static<typeof Take>;
-/** Submits a message whose own contract is not durable. The wrapper makes it durable and deduplicated like any other. */
+/** Submits a message whose own contract is not durable. Wrapping it in this contract makes the host store and deduplicate it. */
 export const TakeIntent: Contract<Take> = builtInContract('flow.intent.take.v1', Take);
 
 const Look = Type.Object({}, closed);
 /**
- * Asks which messages are unfinished. It is a message instead of a query so that it is ordered after everything that agents have
- * sent.
+ * Asks which messages are unfinished. Unlike a query, a message waits in the flow's inbox, so the answer includes everything that
+ * agents sent before it.
  */
 export const LookIntent: Contract<Static<typeof Look>> = builtInContract('flow.intent.look.v1', Look, {
   durability: 'ephemeral',
@@ -53,7 +53,10 @@ export const ReportIntent: Contract<Static<typeof Report>> = builtInContract('fl
 
 const Signal = Type.Object({ id: ShortText, name: ShortText, data: Type.Unknown() }, closed);
 export type Signal = Static<typeof Signal>;
-/** A signal for a handler of the message `id`, or of a message that it caused. */
+/**
+ * Sends the signal `name` to a handler that waits for it. The handler is working on the message `id`, or on a message caused by
+ * it.
+ */
 export const SignalIntent: Contract<Signal> = builtInContract('flow.intent.signal.v1', Signal);
 
 const Cancel = Type.Object({ id: ShortText }, closed);

@@ -62,7 +62,10 @@ const Restart = Type.Object({ ...LetterKey.properties, from: Type.String({ maxLe
  */
 export const RestartDead: Contract<Static<typeof Restart>> = builtInContract('host.intent.restart-dead-letter.v1', Restart);
 
-/** The `from` of `RestartDead` reaches the actor in the envelope's `session`, after this prefix. */
+/**
+ * When a message is resubmitted by `RestartDead`, the envelope's `session` field is set to this prefix followed by `from`. That
+ * tells the actor where to restart.
+ */
 export const RESTART_PREFIX = 'from:';
 
 /** The `from` of the `RestartDead` that resubmitted this message, or undefined if the message was not restarted. */
@@ -91,8 +94,8 @@ const AdoptData = Type.Object(
   {
     agent: AgentName,
     /**
-     * The host accepts the agent's messages that were sent under this directory epoch or a later one. Null while more pages of
-     * `handled` follow.
+     * The directory epoch of the move. The host accepts the agent's messages that were sent under this epoch or a later one. A
+     * long `handled` list is split over several messages, and `since` is null in all but the last.
      */
     since: Type.Union([Type.Null(), Type.Integer({ minimum: 0 })]),
     /** The agent's deduplication records from its previous host. */
@@ -156,7 +159,7 @@ export interface DeadLetter extends Diagnosis {
   readonly triesTotal: number;
   /** The original envelope as JSON. Null for a timer, and for a message of more than 20 MiB. */
   readonly bytes: string | null;
-  /** The key that orders it among the messages to the same peer, or null if it is unordered. */
+  /** The message's ordering key, or null if it has none. */
   readonly order: string | null;
   /** True if the message's contract requires an approval from the policy gate. */
   readonly gated: boolean;
@@ -167,14 +170,14 @@ export interface DeadLetter extends Diagnosis {
 }
 
 /**
- * Whether a retry is sure to repeat no finished step. The inherited field `resume` is present if the message's steps were kept,
- * and its `isMismatch` is set if they no longer matched the handler's code.
+ * Whether a retry continues after the handler's finished steps, without repeating any. That needs the stored step results
+ * (`resume`, a field of `Diagnosis`), and they must still match the handler's code (no `isMismatch`).
  */
 export function resumes({ resume }: DeadLetter): boolean {
   return resume !== undefined && resume.isMismatch === undefined;
 }
 
-/** The id of a dead letter's message, which the letter's ledger entries name as their cause. Null for a timer. */
+/** The id of the message in a dead letter, or null for a timer. Ledger entries about the letter use this id as their cause. */
 export function letterMessageId({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>): Id | null {
   return kind === 'timer' ? null : (key.slice(kind.length + 1) as Id);
 }

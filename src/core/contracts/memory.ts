@@ -40,9 +40,9 @@ const Status = Type.Unsafe<EpistemicStatus>(Type.Enum([...STATUSES]));
 /** A memory's id, the same on every replica: `<16 hex digits of the log id>.<sequence number in base 36>`. */
 export const EngramId = Type.String({ pattern: '^[0-9a-f]{16}\\.[0-9a-z]{1,7}$' });
 /**
- * A scope name. Full names are `instance/<agent>/<instance>`, `agent/<agent>`, `collective/<id>`, `universal` and `control/<id>`
- * (a federation's membership). Bare `instance` and `agent` refer to the sender's own scopes. A partition of a scope appends `|`
- * and its own name.
+ * A scope name. The full forms are `instance/<agent>/<instance>`, `agent/<agent>`, `collective/<id>`, `universal` and
+ * `control/<id>`, which stores a federation's membership. Bare `instance` and `agent` refer to the sender's own scopes. A scope
+ * can be split (see `Partition`), and each piece is then named `<scope>|<partition>`.
  */
 export const ScopeName = Type.String({
   pattern: '^((instance|agent|collective|control)(/[!-~]{1,256})?|universal(\\|[!-~]{1,256})?)$',
@@ -75,8 +75,8 @@ export interface EngramRecord {
   readonly object: string | null;
   readonly tags: readonly string[];
   /**
-   * The author, as confirmed by the signature of the author's host. If the signing key may not act for the author that the
-   * operation names, this identifies the key instead, as `key/<16 digits>`.
+   * The author, as confirmed by the signature of the author's host. An operation may name an author for whom its signing key may
+   * not act. This field then identifies the key instead, as `key/<16 digits>`.
    */
   readonly author: string;
   readonly status: EpistemicStatus;
@@ -97,9 +97,7 @@ export interface EngramRecord {
   readonly contested: boolean;
   readonly values: readonly string[];
   readonly archived: boolean;
-  /**
-   * True for a memory in the `universal` scope that is still a proposal, because it has not been certified for that scope yet.
-   */
+  /** True for a memory that was proposed for the `universal` scope, but has not been accepted into it yet. */
   readonly proposed: boolean;
   /** The memory that it was copied from, as `<scope>#<id>`. */
   readonly origin: string | null;
@@ -111,7 +109,10 @@ export interface EngramRecord {
   readonly expires: number | null;
   /** The collaboratively edited document with all edits merged, as a base64 Yjs update. */
   readonly document: string | null;
-  /** Set if it was imported: the key by which a later import recognizes it, and the author that the file named. */
+  /**
+   * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
+   * file.
+   */
   readonly imported?: { readonly key: string; readonly author: string | null };
 }
 
@@ -213,7 +214,7 @@ export type MemoryAnswer =
       readonly ok: true;
       readonly id?: string;
       readonly scope?: string;
-      /** Memories that have the erased content but were kept because they are in use. */
+      /** After an erasure, the memories that also contain the erased content, but were kept because they are in use. */
       readonly kept?: readonly string[];
       /** A read-your-writes token that a later recall can wait for. */ readonly token?: string;
     }
@@ -246,7 +247,7 @@ const Import = Type.Object(
   closed,
 );
 export type ImportRequest = Static<typeof Import>;
-/** Stores an entry of a file with its original time and state. Policies see it as a `learn`. */
+/** Imports one memory from an exported file, with its original time and state. Policies treat it as a `LearnIntent`. */
 export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import);
 export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
@@ -292,7 +293,7 @@ const Recall = Type.Object(
 );
 export type RecallRequest = Static<typeof Recall>;
 
-/** The payload of the activity `memory.recall`: the request, and the parts of the memory that the requester may read. */
+/** The payload of the activity `memory.recall`: the request, and the scopes that the requester may read. */
 export interface RecallSearch {
   readonly request: RecallRequest;
   /** Full scope names. */
@@ -345,6 +346,7 @@ export const RecalledEvent: Contract<Recalled> = builtInContract('memory.event.r
   journal: 'window',
 });
 
+/** Asks for relevant memories as one text for a model's prompt, of at most `tokens` tokens. The reply is a `BuiltContext`. */
 const Context = Type.Object(
   {
     instance,
@@ -554,7 +556,10 @@ export type Heard = Static<typeof Heard>;
 /** Delivers a direct message from a host to its own agent. */
 export const HeardEvent: Contract<Heard> = builtInContract('memory.event.heard.v1', Heard, notificationTerms);
 
-/** The host of a `relay` stores and forwards a scope, but cannot read it if it is encrypted. */
+/**
+ * The roles of a federation's members. The host of a `relay` member only stores and forwards the data, and cannot read encrypted
+ * content.
+ */
 export const ROLES = ['leader', 'member', 'observer', 'relay'] as const;
 export type FederationRole = (typeof ROLES)[number];
 const Role = Type.Unsafe<FederationRole>(Type.Enum([...ROLES]));
@@ -617,7 +622,11 @@ const Replicate = Type.Object(
 export type Replicate = Static<typeof Replicate>;
 export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.intent.replicate.v1', Replicate);
 
-/** How much other agents' memories are trusted. Numbers are in thousandths, and times in ms. */
+/**
+ * The model that decides how much other agents' memories are trusted. In the `reputation` model, an agent starts at `initial`.
+ * Each confirmed memory adds `boost`, and each refuted one subtracts `penalty`. That evidence fades by the factor `decay` every
+ * `bucket` ms. The other amounts are in thousandths.
+ */
 const TrustRules = Type.Union([
   Type.Object({ model: Type.Literal('uniform'), trust: Permille }, closed),
   Type.Object({ model: Type.Literal('per-agent'), agents: recordSchema<number>(Permille), otherwise: Permille }, closed),
@@ -690,7 +699,7 @@ export const JoinIntent: Contract<Static<typeof Join>> = builtInContract('memory
 export const ApplyIntent: Contract<Static<typeof Application>> = builtInContract('memory.intent.apply.v1', Application);
 /** The reply to a request to join, sent from the leader's host to the applicant's host. */
 export const JoinedEvent: Contract<Joined> = builtInContract('memory.event.joined.v1', Joined);
-/** Forwards that reply to the agent itself and to any listeners. */
+/** Forwards a `JoinedEvent` from the applicant's host to the applicant itself and to any listeners. */
 export const AdmittedEvent: Contract<Joined> = builtInContract('memory.event.admitted.v1', Joined, notificationTerms);
 export const LeaveIntent: Contract<Static<typeof Leave>> = builtInContract('memory.intent.leave.v1', Leave);
 export const GovernIntent: Contract<Static<typeof Govern>> = builtInContract('memory.intent.govern.v1', Govern);
@@ -712,6 +721,7 @@ const Heads = Type.Object({ scope: ScopeName, heads: Bytes(65_536) }, closed);
 export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memory.state.heads.v1', Heads, bestEffortTerms);
 
 const Snapshot = Type.Object({ scope: ScopeName, part: Count }, closed);
+/** A snapshot is sent in pieces. This is the piece number `part`, out of `of` pieces. */
 const SnapshotPart = Type.Object({ scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) }, closed);
 /** Requests one part of a snapshot. Sent by a replica that lacks operations which the others have compacted. */
 export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract(
@@ -734,7 +744,10 @@ const Await = Type.Object(
   { token: EngramId, level: Type.Unsafe<ConsistencyLevel>(Type.Enum([...LEVELS])), within: Type.Optional(Span) },
   closed,
 );
-/** `token` identifies the write. `held` of the scope's `of` replicas have it. */
+/**
+ * The reply to `Await`. `token` identifies the write, `held` is the number of replicas that have it, and `of` is the number of
+ * all replicas of the scope.
+ */
 const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Count, of: Count }, closed);
 export type Reached = Static<typeof Reached>;
 /** Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times out. */

@@ -5,12 +5,13 @@
  *   caller ─begin─▶ orchestrator ─instruct, turn─▶ coordinators ──prepare, retime──▶ hosts
  *   caller ◀result─ orchestrator ◀─────tally────── coordinators ◀prepared, committed─ hosts
  *
- * Each agent is instructed ahead of T by its *lead time*, the time that it is expected to need. An invited agent's part is its
- * *slot*, which a *standby* agent may fill instead. An agent either runs a *module* of user code, with the functions `prepare`,
- * `commit` and `abort`, or is *synthetic*, which means simulated.
+ * - An operation *invites* agents, and has one *slot* for each. If an agent is late, a *standby* agent may fill its slot.
+ * - An agent either runs the user's module, with its functions `prepare`, `commit` and `abort`, or is *synthetic* (simulated).
+ * - A commit counts only if it falls inside the *window*, which is `window_ms` before and after T.
+ * - `epoch` increases each time that T is postponed. Commits from an older epoch do not count.
  *
- * Agents are numbered from 0, and their data travels in parallel arrays (columns), so that one message covers all agents of a
- * host. Durations end in `_ms` or `_us`. Timestamps are on the receiver's clock, converted with the measured clock offset.
+ * Agents are numbered from 0, and their data travels in parallel arrays (*columns*) with one *row* per agent, so that one message
+ * covers all agents of a host. Durations end in `_ms` or `_us`. Timestamps are converted to the receiver's clock.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -37,9 +38,9 @@ export const MeshCommand = Type.Enum(['observe', 'orient', 'decide', 'act', 'rec
 
 /**
  * When agents that run a module commit. By default they commit at `target`, without waiting for the orchestrator's decision.
- * - `at-once`: as soon as the call returns. `target` is the start, and `target + window_ms` the deadline.
+ * - `at-once`: as soon as their work is done. `target` is then the start, and `target + window_ms` the deadline.
  * - `decided`: at `target`, and only after the decision COMMIT (see `Turn`) has arrived.
- * - `decided-open`: like `decided`, but `target` is only the deadline, and the COMMIT names T.
+ * - `decided-open`: like `decided`, but `target` is only the deadline. The actual T comes with the COMMIT.
  */
 const Timing = Type.Enum(['at-once', 'decided', 'decided-open']);
 export type Timing = Static<typeof Timing>;
@@ -68,7 +69,7 @@ export type Outcomes = Static<typeof Outcomes>;
 /** Selects the invited agents. The default is all except people, and each field narrows the selection. */
 const Where = Type.Object(
   {
-    /** Roles are exclusive: a coordinator is not also a cluster lead or a member. */
+    /** Each agent has exactly one role, so `member` excludes cluster leads, and `lead` excludes coordinators. */
     role: Type.Optional(Type.Enum(['coordinator', 'lead', 'member'])),
     classes: Type.Optional(Classes),
     sectors: Type.Optional(Type.Array(Count, { maxItems: 4_096 })),
@@ -84,22 +85,24 @@ const Needs = Type.Array(
   { maxItems: 16 },
 );
 
+/** A caller's request to start an operation. */
 const Begin = Type.Object(
   {
     operation: Key,
+    // Decides which agents take part, and in how many phases.
     strategy: Type.Enum(['gather', 'pipelined', 'wave', 'parallel', 'priority-first', 'direct', 'pipeline']),
     where: Type.Optional(Where),
     needs: Type.Optional(Needs),
     /**
-     * For a pipeline, the capabilities that each stage needs, in order. A later stage finds the previous stage's answer in the
-     * payload's `before`.
+     * For the strategy `pipeline`, in which agents work one after another: the capabilities that each stage needs. A stage finds
+     * the previous stage's answer in the payload's `before`.
      */
     stages: Type.Optional(Type.Array(Needs, { minItems: 1, maxItems: 16 })),
     verb: MeshCommand,
     payload: Type.Unknown(),
     /**
-     * The payload's relative cost: 0 is normal and 4 is heavy. For class D (GPU) agents, the prompt's `tokens` give a better
-     * estimate.
+     * These two fields help to estimate the lead times. `weight` is the payload's relative cost, where 0 is normal and 4 is
+     * heavy. `tokens` is the size of the prompt, which gives a better estimate for class D (GPU) agents.
      */
     weight: Type.Optional(Units),
     tokens: Type.Optional(Units),
@@ -126,13 +129,13 @@ const Begin = Type.Object(
     /** The minimum time to wait for the slowest agents after the quorum is reached. Default: until the deadline. */
     grace_ms: Type.Optional(Span),
     /**
-     * The most calls to standbys, per thousand agents. It is always set for agents that run a module. Synthetic agents need no
-     * such limit.
+     * The most standbys that may be called, per thousand agents. It is always set for agents that run a module. Synthetic agents
+     * need no such limit.
      */
     hedge: Type.Optional(Permille),
     /**
-     * How many agents must commit, as a share in millionths (`ppm`) or as a number (`count`). It replaces `minimum` and the
-     * limits on how many agents may report a conflict.
+     * How many agents must commit, as a share in millionths (`ppm`) or as a number (`count`). If it is set, it is the only
+     * condition for success: `minimum` and the limits on the number of conflicts do not apply.
      */
     quorum: Type.Optional(Type.Object({ ppm: Type.Optional(Count), count: Type.Optional(Count) }, closed)),
   },
@@ -169,6 +172,7 @@ const Instruct = Type.Object(
 );
 export type Instruct = Static<typeof Instruct>;
 
+/** A coordinator tells a host which of its agents must prepare. */
 const Prepare = Type.Object(
   {
     operation: Key,
@@ -190,13 +194,17 @@ const Prepare = Type.Object(
 );
 export type Prepare = Static<typeof Prepare>;
 
+/** A host reports the agents that have answered a `Prepare`. */
 const Prepared = Type.Object(
   {
     operation: Key,
     epoch: Count,
     agents: Agents,
     stands_for: Type.Optional(Agents),
-    /** For each agent, the time of receipt minus the `sent` of the prepare message. */
+    /**
+     * The next three columns split up each agent's latency. `forward_us` is the delivery time, counted from the `sent` of
+     * `Prepare`. `wait_us` is the time in the agent's queue, and `service_us` the time for the work itself.
+     */
     forward_us: Type.Array(Signed, { maxItems: ROWS_MAX }),
     wait_us: Column,
     service_us: Column,
@@ -211,6 +219,7 @@ const Prepared = Type.Object(
 );
 export type Prepared = Static<typeof Prepared>;
 
+/** A host reports the agents that have committed. */
 const Committed = Type.Object(
   {
     operation: Key,
@@ -219,11 +228,11 @@ const Committed = Type.Object(
     stands_for: Type.Optional(Agents),
     /** Each agent's commit time minus T, on its own clock. Negative if it was early. */
     off_us: Type.Array(Signed, { maxItems: ROWS_MAX }),
-    /** In reply to a recount, the slots whose agents are not working on the operation and will never report. */
+    /** Only in reply to a `Recount`: the slots that no agent is working on, and for which no commit will be reported. */
     nothing: Type.Optional(Agents),
     /**
-     * This field and the next two are for two-phase operations, and list no agent that is in `agents`. `aborted` has the prepared
-     * agents whose `abort` ran after an ABORT.
+     * Agents that had prepared, and whose `abort` ran after an ABORT. Like `missed` and `failed`, it is used only in two-phase
+     * operations, and lists no agent that is in `agents`.
      */
     aborted: Type.Optional(Agents),
     /** Agents that were not prepared in time, or had no decision at T. */
@@ -275,9 +284,14 @@ const Answers = Type.Array(
 );
 
 /**
- * One coordinator's cumulative counts of agents for an operation. Each tally replaces the previous one. Of the `invited` agents,
- * `ready` have prepared, `conflict` cannot carry out the instruction, `transit` have not answered yet, and `abstained` take no
- * part, for example because they are offline.
+ * One coordinator's cumulative counts of agents for an operation. Each tally replaces the previous one. Of the `invited` agents:
+ * - `ready` have prepared.
+ * - `conflict` cannot carry out the instruction.
+ * - `transit` have not answered yet.
+ * - `late` cannot be ready by T.
+ * - `abstained` take no part, for example because they are offline.
+ *
+ * `extra` is the number of standbys that were called.
  */
 const Tally = Type.Object(
   {
@@ -297,7 +311,7 @@ const Tally = Type.Object(
     committed: Count,
     extra: Count,
     /**
-     * `ready_at` is when the last agents that have not answered yet should be ready. `heard_at` is when the last commit report
+     * Two predictions. `ready_at` is when all agents in `transit` should be ready, and `heard_at` is when the last commit report
      * should have arrived.
      */
     ready_at: Time,

@@ -3,9 +3,9 @@
  * operator commands. The *orchestrator* is the root of the mesh and directs the *coordinators*. Each coordinator manages some
  * sectors, and *hosts* run the agents.
  *
- * An agent's *context* is the state that it has loaded, and is compared with its peers' by hash. A *conflict* means that an agent
- * cannot carry out an instruction, for example because its context differs. Its *class*, A to F, sets its expected latency. *Lead
- * time* is another word for impedance.
+ * An agent's *context* is the state that it has loaded. Agents compare their contexts by hash. A *conflict* means that an agent
+ * cannot carry out an instruction, for example because its context differs. An agent's *class*, A to F, sets its expected
+ * latency.
  *
  * Agents are numbered from 0, and their data travels in parallel arrays (columns). Times are host time in ms.
  */
@@ -39,7 +39,10 @@ export type Pulse = Static<typeof Pulse>;
 const Beat = Type.Object({ coordinator: Count, at: Time }, closed);
 export type Beat = Static<typeof Beat>;
 
-/** Adds agents to the mesh. Coordinators apply these messages in the order of `number`, so all arrive at the same topology. */
+/**
+ * Adds agents to the mesh. Coordinators apply these messages in the order of `number`, so all arrive at the same topology. With
+ * `where: 'existing'` the agents first fill free positions in existing clusters, and with `new` they only form new clusters.
+ */
 const Grow = Type.Object(
   {
     number: Count,
@@ -56,7 +59,7 @@ export type Grow = Static<typeof Grow>;
 const Adopt = Type.Object({ number: Key, runs: Type.Array(Count, { maxItems: ROWS_MAX }) }, closed);
 export type Adopt = Static<typeof Adopt>;
 
-/** Tells other coordinators that these clusters have moved to these hosts. */
+/** Tells other coordinators that clusters have moved: `clusters[i]` now runs on `hosts[i]`. */
 const Moved = Type.Object({ number: Key, clusters: Column, hosts: Column }, closed);
 export type Moved = Static<typeof Moved>;
 
@@ -68,7 +71,10 @@ const HostState = Type.Object(
     host: Count,
     sequence: Count,
     at: Time,
-    /** The `at` of the latest `Beat`, and its arrival time on the host's clock. 0 if none has arrived. */
+    /**
+     * `beat_at` echoes the `at` of the latest `Beat`, and `beat_heard` is when that beat arrived, on the host's clock. Both are 0
+     * if none has arrived.
+     */
     beat_at: Time,
     beat_heard: Time,
     /**
@@ -140,16 +146,20 @@ const RegionState = Type.Object(
     coordinator: Count,
     sequence: Count,
     at: Time,
-    /** The `at` of the latest `Pulse`, and its arrival time on the coordinator's clock. 0 if none has arrived. */
+    /**
+     * `pulse_at` echoes the `at` of the latest `Pulse`, and `pulse_heard` is when that pulse arrived, on the coordinator's clock.
+     * Both are 0 if none has arrived.
+     */
     pulse_at: Time,
     pulse_heard: Time,
-    // The coordinator's sectors. The following `BySector` columns have one value for each of them.
+    // The coordinator's sectors. The next five columns have one value for each of them.
     sectors: BySector,
     active: BySector,
     degraded: BySector,
     offline: BySector,
     quarantined: BySector,
     impedance_ms: BySector,
+    // The sectors and the clusters whose circuit breaker is open.
     open_sectors: BySector,
     open_clusters: Column,
     /** `anomalies` counts agents that are over twice as slow as usual, and `unstable` those whose latency is unpredictable. */
@@ -159,9 +169,13 @@ const RegionState = Type.Object(
     leads: Type.Array(Sketch, { minItems: 6, maxItems: 6 }),
     /** The distribution of lead times for each sector, merged from its clusters. Sent every 10 s. */
     sector_leads: Type.Optional(Type.Array(Sketch, { maxItems: SECTORS_MAX })),
+    // The number of conflicts in the last hour.
     conflicts_hour: Count,
     escalated: Type.Optional(Urgent),
-    /** The capabilities that an operator has excluded for a class, such as `D from inference`. */
+    /**
+     * The capabilities for which an operator has excluded a class of agents. For example, `D from inference` means that class D
+     * gets no `inference` work.
+     */
     excluded: Type.Optional(Type.Array(Text, { maxItems: 256 })),
     /** The agent with the smallest impedance for each capability. */
     best: Type.Array(Type.Object({ capability: ShortText, agent: Agent, score: Count }, closed), { maxItems: 64 }),
@@ -204,20 +218,19 @@ const Restore = Type.Object(
   {
     id: Key,
     agents: Agents,
-    /**
-     * The context hash that the agents' peers have. In `Restored`, a host reports 0 for agents that have yet to load the context.
-     */
+    /** The hash of the correct context, which the agents' peers have. */
     context: Count,
     from: Type.Optional(Agent),
     /**
-     * Reloads the context of live agents too, because theirs is wrong. Otherwise an agent that was merely unreachable keeps its
-     * context.
+     * If true, an agent that turns out to be alive reloads its context too, because that context is wrong. By default, an agent
+     * that was merely unreachable keeps its context.
      */
     reload: Type.Optional(Type.Boolean()),
   },
   closed,
 );
 export type Restore = Static<typeof Restore>;
+/** A host's reply to `Restore`. `context` has the hash of each agent's context, or 0 if the agent has yet to load it. */
 const Restored = Type.Object({ id: Key, agents: Agents, context: Column, failed: Agents }, closed);
 export type Restored = Static<typeof Restored>;
 
@@ -256,8 +269,8 @@ export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1'
 export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, ephemeralDelivery);
 export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
 /**
- * Each message replaces the previous one. `number` is not used as an idempotency key, because two messages that are sent in the
- * same millisecond have the same `number`.
+ * Each message replaces the previous one. Unlike in `GrowIntent`, `number` is not an idempotency key, because it is derived from
+ * the time, so two messages can have the same one.
  */
 export const AdoptIntent: Contract<Adopt> = builtInContract('mesh.intent.adopt.v1', Adopt);
 export const MovedEvent: Contract<Moved> = builtInContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });

@@ -1,7 +1,7 @@
 /**
- * The contracts of the mesh, in which thousands of agents act at one target time. This file has the per-agent messages
- * (heartbeat, coordinate, acknowledge, circuit and freeze) and re-exports the rest. An agent's *impedance* is how long before the
- * target time it must be instructed in order to be ready. Times are host time in ms.
+ * The contracts of the mesh, in which thousands of agents act at one target time. This file has the messages of single agents
+ * (heartbeat, coordinate, acknowledge), and those that open a circuit breaker or freeze the mesh. It re-exports the rest. Times
+ * are host time in ms.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -28,7 +28,7 @@ const Impedance = Type.Object(
     agent_class: ImpedanceClass,
     sector_id: Key,
     cluster_id: Key,
-    /** Rolling averages of the round-trip time and the processing time, followed by the queue depth. */
+    /** The latency (round trip) and the processing time are rolling averages. */
     current_latency_ms: Span,
     current_processing_ms: Span,
     current_queue_depth: Count,
@@ -45,12 +45,13 @@ const Impedance = Type.Object(
 const Heartbeat = Type.Object({ agent_id: Identity, timestamp: Time, impedance: Impedance }, closed);
 export type Heartbeat = Static<typeof Heartbeat>;
 
-/** How long before the target time one agent is instructed, to compensate for its latency. */
+/** One agent's lead time, which compensates for its latency. */
 const Compensation = Type.Object(
   { agent_id: Identity, lead_time_ms: Span, expected_processing_ms: Span, confidence: Permille },
   closed,
 );
 
+/** Instructs agents to carry out a command (`verb`) at the target time. Each replies with `Acknowledge`. */
 const Coordinate = Type.Object(
   {
     message_id: Key,

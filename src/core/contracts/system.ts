@@ -19,7 +19,10 @@ const Halt = Type.Object(
   {
     halt_id: Key,
     scope: Scope,
-    /** `REDUCING` allows only actions that reduce exposure. `HALTED` starts no new effects. `KILLED` also ends running ones. */
+    /**
+     * `REDUCING` allows only actions that wind work down, such as closing a trading position. `HALTED` starts no new effects.
+     * `KILLED` also ends running ones.
+     */
     level: Type.Enum(['REDUCING', 'HALTED', 'KILLED']),
     /** Increments for each scope. A resume for an older epoch has no effect. */
     epoch: Count,

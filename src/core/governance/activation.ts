@@ -1,9 +1,12 @@
 /**
  * The signed records by which a policy set is activated or rolled back. A policy set bundles Cedar policies with a list of
- * reviewers, and is identified by its hash. Before activation, a set is validated, its decisions are compared with those of the
- * official Cedar engine, and recorded requests are decided again under it. Two reviewers then sign the set together with that
- * evidence, whereas a rollback needs only one reviewer. The reviewers are those that the active set lists. The first set is
- * signed by its own reviewers. This module does no I/O.
+ * reviewers, and is identified by its hash. This module does no I/O.
+ *
+ * Before activation, a set is validated, its decisions are compared with those of the official Cedar engine, and recorded
+ * requests are decided again under it. The results are its `Evidence`.
+ *
+ * An activation needs the signatures of two reviewers, and a rollback needs one. They must be reviewers of the set that is active
+ * at the time. The very first set is signed by its own reviewers.
  */
 import { canonicalJson, fromHex, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
@@ -28,7 +31,7 @@ export interface Evidence {
   readonly decisionsChanged: number;
   /** How many of the contracts that the set names are new or differ from the active set's. */
   readonly contractsChanged: number;
-  /** How many messages the old and new contract versions accepted from each other in a simulated exchange. */
+  /** How many generated messages were passed between the old and new versions of those contracts, to test their compatibility. */
   readonly messagesExchanged: number;
 }
 

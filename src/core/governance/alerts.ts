@@ -23,12 +23,13 @@ export interface AlertRule {
   /** The number of consecutive intervals above the threshold before the alert fires. */
   readonly intervals: number;
   /**
-   * The message template. `{value}`, `{above}`, `{labels}` (their values) and `{agent}` (from the label `class`) are filled in.
+   * The message template. Its placeholders are `{value}` (the measured value), `{above}` (the threshold), `{labels}` (the values
+   * of the labels) and `{agent}` (the agent that the label `class` names).
    */
   readonly says: string;
 }
 
-/** The value of the label `class`, which normally names an agent, in metrics that cover a whole fleet or flow. */
+/** A flow's metrics name the agent in the label `class`. This value of the label stands for all agents together. */
 const ALL_AGENTS = 'flow';
 
 export const ALERT_INTERVAL: Millis = 10_000;

@@ -14,8 +14,8 @@ export interface CapabilityTerms {
   readonly actions: readonly string[];
   readonly resources: readonly string[];
   /**
-   * Upper limits for decimal fields of the input, in ten-thousandths. A listed field must be present, and other fields are
-   * unlimited.
+   * Upper limits for decimal fields of the request's input, such as an order's size, in ten-thousandths. A request that lacks a
+   * listed field is not allowed. Other fields are unlimited.
    */
   readonly limits: Readonly<Record<string, number>>;
   readonly expires: Millis;

@@ -122,8 +122,8 @@ function approvalAnnotation(id: string, json: unknown): string | null {
 }
 
 /**
- * The actions that a policy applies to. `within` includes their descendants. The index resolves this, so the compiled code does
- * not test it.
+ * The actions that a policy applies to. If `within` is true, the descendants of those actions are included. `PolicyIndex` selects
+ * policies by this scope, so the generated code does not test the action.
  */
 interface ActionScope {
   readonly keys: readonly string[];
@@ -142,7 +142,10 @@ function refuse(problem: string): never {
   throw new TranslationError(problem);
 }
 
-/** A translated expression: its code, whether it is always a boolean, and its value if it is a constant. */
+/**
+ * A translated expression. `code` is its JavaScript, `bool` is true if it always yields a boolean, and `known` is its value if it
+ * is a constant.
+ */
 interface CompiledExpression {
   readonly code: string;
   readonly bool: boolean;
@@ -174,7 +177,8 @@ const WITH_ENTITIES: ReadonlyMap<string, readonly [operator: string, bool: boole
 ]);
 
 /**
- * For each entity variable, the code that gets its attributes and ancestors. In generated code, `q` is the `EvaluationRequest`.
+ * Maps the generated code of each entity variable to the code that gets that entity's attributes and ancestors. In generated
+ * code, `q` is the `EvaluationRequest`.
  */
 const ENTITY_DATA_CODE: ReadonlyMap<string, string> = new Map([
   ['q.principal', 'q.principalData'],
@@ -222,6 +226,7 @@ class PolicyTranslator {
     const { op, ...rest } = expectNode(json, 'a scope');
     const inside = (entity: unknown): string =>
       `within(${ENTITY_DATA_CODE.get(variable)}, ${variable}, ${this.#constant(entityKey(entity))})`;
+    // A slot, such as `?principal`, makes the policy a Cedar template.
     if ('slot' in rest) refuse('templates are not supported: write one policy for each link');
     if (op === 'All') return '';
     if (op === '==') return `${variable}.key === ${this.#constant(entityKey(rest['entity']))}`;
@@ -282,7 +287,7 @@ class PolicyTranslator {
         const { left, right } = expectNode(body, operator);
         return { code: `(${this.#bool(left, next)} ${operator} ${this.#bool(right, next)})`, bool: true };
       }
-      // Like Cedar, negate the opposite comparison, which gives the same type errors.
+      // As in Cedar, `a > b` is `!(a <= b)` and `a >= b` is `!(a < b)`, so that the type errors are the same.
       case '>':
         return { code: `!${this.#binary('<=', ['lessOrEqual', true], body, next).code}`, bool: true };
       case '>=':
@@ -319,6 +324,7 @@ class PolicyTranslator {
     const { left, right } = expectNode(body, operator);
     const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
     const data = ENTITY_DATA_CODE.get(a.code);
+    // Fast path for the common `principal in Group::"x"`: a variable on the left, and a constant entity on the right.
     if (named === 'isIn' && data !== undefined && b.known !== undefined && b.known instanceof EntityRef) {
       return { code: `within(${data}, ${a.code}, ${this.#constant(b.known.key)})`, bool };
     }
@@ -366,6 +372,10 @@ class PolicyTranslator {
     return { code: `setOf(${members.map((each) => each.code).join(', ')})`, bool: false };
   }
 
+  /**
+   * Translates a call of an extension function, such as `decimal`. Every such function is called with two arguments, and a unary
+   * one gets `false` as an unused second.
+   */
   #extension(name: string, body: unknown, depth: number): CompiledExpression {
     const { arity, gives, call } = EXTENSION_FUNCTIONS.get(name)!;
     if (!Array.isArray(body)) return refuse(`the arguments of ${name} must be a list`);
@@ -401,7 +411,7 @@ class PolicyTranslator {
     return this.#literal(BigInt(body));
   }
 
-  /** -2^63 has no positive counterpart, so it is parsed together with its sign. */
+  /** Translates unary minus. The smallest long, -2^63, is parsed together with its sign, because 2^63 alone would overflow. */
   #negation(json: unknown, depth: number): CompiledExpression {
     const { Long: digits } = expectNode(json, 'an expression');
     if (digits === String(2n ** 63n)) return this.#long(`-${digits}`);

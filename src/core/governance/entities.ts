@@ -1,6 +1,7 @@
 /**
  * The store of Cedar entities, with their attributes, tags and transitive ancestors, and strict readers for Cedar's JSON form of
- * values and entities. Floats, nulls, unknown `__` escapes, cycles and conflicting duplicates are rejected.
+ * values and entities. Floats, nulls, cycles and conflicting duplicates are rejected, and so is any use of Cedar's reserved keys
+ * other than a valid `__entity` or `__extn`.
  */
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
 import {
@@ -43,8 +44,8 @@ export class EntityStore {
   readonly #inputs: readonly EntityInput[];
 
   /**
-   * Throws `EvaluationError` for conflicting duplicates and cycles. `typed` converts the values of each entity before they are
-   * stored.
+   * Throws `EvaluationError` for conflicting duplicates and cycles. `typed` converts each entity's values to the types that the
+   * schema declares, before they are stored.
    */
   constructor(
     entities: readonly EntityInput[] = [],
@@ -180,6 +181,7 @@ function parseValue(json: unknown, depth: number, isPayload = false): Value {
     case 'string':
       return json;
     case 'number':
+      // The comparison with 0 turns -0 into 0.
       if (Number.isSafeInteger(json)) return json === 0 ? 0 : json;
       if (isPayload && Number.isFinite(json)) return decimalOfNumber(json);
       return fail(`${json} is not a 53-bit integer: write a decimal, or pass a bigint`);

@@ -1,13 +1,12 @@
 /**
- * Implements the `Gate` port with a compiled policy set. It translates a message or an activity into a Cedar request.
+ * Implements the `Gate` port with a compiled policy set. It translates an *action*, which is a message or an activity, into a
+ * Cedar request. The Cedar action is `Action::"<contract type>"` for a message and `Action::"do <activity>"` for an activity. The
+ * payload becomes `context.input`, with the types that the schema declares.
  *
- * A policy set may include *guardrail packs*: files of trading risk limits, each of which becomes a `forbid` and must be reviewed
- * periodically. If only such limits deny a request, the gate tries to *trim* the input, which means lowering its amounts to the
- * limits.
- *
- * The Cedar action is `Action::"<contract type>"` for a message and `Action::"do <activity>"` for an effect. The input becomes
- * `context.input`, with the types that the schema declares. A `forbid` annotated with `@approval` gives the verdict `ask`, which
- * holds the action for a person's approval, if the request would otherwise be allowed.
+ * Besides `allow` and `deny`, there are two verdicts:
+ * - `ask` holds the action for a person's approval. It applies if the only obstacle is a `forbid` annotated with `@approval`.
+ * - `trim` allows the action with its amounts lowered. It applies if the only obstacles are limits of *guardrail packs*. A pack
+ * is a file of trading risk limits, each of which becomes a `forbid`. Packs must be reviewed periodically.
  */
 import type { Action, Decision, Gate } from '../ports/index.ts';
 import { type Capability, covers } from './capability.ts';
@@ -20,7 +19,10 @@ import { inputType } from './schema-types.ts';
 import { toDecimal, typedEntity, typedRecord } from './typed-values.ts';
 import { Datetime, Decimal, decimalText, EntityRef, type RecordValue, type Value } from './values.ts';
 
-/** One reduced field: the requested value, the allowed value, and the strictest limit. */
+/**
+ * One input field that was lowered. `before` is the requested value, `after` is the allowed value, and `limit` is the strictest
+ * limit.
+ */
 export interface Trim {
   /** The action's id. */
   readonly intent: string;
@@ -44,7 +46,10 @@ export interface PolicyDecision {
   readonly errors: readonly PolicyFailure[];
   /** Input fields that were reduced to a limit. */
   readonly trims: readonly Trim[];
-  /** True if the request exceeded a limit that cannot be met by trimming, in a pack that has `halt_on_breach` set. */
+  /**
+   * True if the action should trigger a halt: it exceeded a limit that trimming cannot meet, and that limit's pack sets
+   * `halt_on_breach`.
+   */
   readonly halt: boolean;
 }
 
@@ -55,7 +60,7 @@ export interface PolicyAction extends Action {
    * values.
    */
   readonly names?: Pick<Action, 'principal' | 'resource'>;
-  /** The action needs no `permit`. */
+  /** Allows the action even if no `permit` matches. A `forbid` still denies it. */
   readonly granted?: true;
   /** Only policies that require approval apply. */
   readonly approvalsOnly?: true;
@@ -118,9 +123,14 @@ function applicablePolicies(
 }
 
 /**
- * Decides on an action. The first matching case applies: invalid input, an overdue pack, an allow by Cedar, a policy error, no
- * `forbid` other than those that require approval, a `forbid` that is not a pack's limit, and finally exceeded limits, which are
- * trimmed if possible.
+ * Decides on an action. The first matching case applies:
+ * 1. The input is invalid: deny.
+ * 2. A pack that guards the action is overdue for review: deny.
+ * 3. Cedar allows the action: allow.
+ * 4. A policy failed to evaluate: deny.
+ * 5. No `forbid` matched, except those with `@approval`: allow or ask if the action is permitted or granted, else deny.
+ * 6. A `forbid` other than a pack's limit matched: deny.
+ * 7. Only limits matched: trim if possible, else deny.
  */
 function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyDecision {
   const { set } = options;
@@ -149,13 +159,14 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   const approvalPolicies = applicablePolicies(set, action).filter(
     ({ id, approval }) => approval !== null && answer.reasons.includes(id),
   );
-  // Every matching `forbid` only requires approval, or no policy matched at all. `held` lists all matching policies, so any
-  // further entry in it is a `permit`.
+  // Case 5. `reasons` has the matching forbids, and `held` has all matching policies. Any entry of `held` beyond those forbids is
+  // therefore a `permit`.
   if (answer.reasons.length === approvalPolicies.length) {
     const isPermitted =
       answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
     if (!isPermitted)
       return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'no-permit' }, { ...answer, reasons: [] });
+    // No `permit` matched, but the action is granted.
     if (approvalPolicies.length === 0) return toPolicyDecision({ verdict: 'allow', ...decisionBase, reason: 'own-work' }, answer);
     const why = [...new Set(approvalPolicies.map(({ approval }) => approval))].join('; ');
     return toPolicyDecision({ verdict: 'ask', ...decisionBase, reason: 'needs-approval', why }, answer);
@@ -178,8 +189,8 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
 }
 
 /**
- * Whether the policy is a limit of this pack that cannot be met by trimming. Such a limit concerns the whole trading portfolio
- * instead of one order.
+ * Whether the policy is one of this pack's limits that trimming cannot meet. Such a limit, like the daily loss, concerns the
+ * whole trading portfolio instead of one order.
  */
 function isBreach(policy: string, pack: string, limits: readonly PackLimit[]): boolean {
   return limits.some((each) => each.id === policy && each.trims === 'nothing' && policy.startsWith(`${pack}/`));
@@ -198,7 +209,8 @@ function evaluate({ set, capabilities }: PolicyGateOptions, action: PolicyAction
   if (!read.ok) return null;
   const record = typedRecord(read.value, inputType(set.types, cedarAction(action).key));
   const decimals = set.decimals.get(cedarAction(action).key);
-  // The decimal fields in ten-thousandths, for the limits of capabilities. A value with further digits (`precise`) is rounded up.
+  // Collects the decimal fields in ten-thousandths, so that `covers` can compare them with a capability's limits. A value with
+  // more than four decimal places (`precise`) is rounded up.
   const fields = new Map<string, bigint>();
   for (const [name, value] of record.entries())
     if (value instanceof Decimal && decimals?.has(name) === true)
@@ -225,9 +237,12 @@ function isInGroup(set: PolicySet, group: PackLimit['group'], action: EntityRef)
 }
 
 /**
- * Computes the largest input within all limits. A limit whose `trims` is `field` lowers its own field. A limit whose `trims` is
- * `size` lowers the order's `size`, and the fields of all such limits then shrink in the same proportion. Where several limits
- * apply, the strictest wins. Returns null if a field would not stay positive.
+ * Lowers the input's amounts until all limits are met. Each limit's `trims` says how:
+ * - `field`: the limited field is lowered to the limit.
+ * - `size`: the limited field, such as `notional`, grows with the order's `size`. The size is lowered, and all such fields shrink
+ * in proportion.
+ *
+ * Where several limits apply, the strictest wins. Returns null if a field would not stay positive.
  */
 function trim(set: PolicySet, action: Action, input: Input): { input: Input; trims: readonly Trim[] } | null {
   const ref = cedarAction(action);

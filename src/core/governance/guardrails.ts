@@ -22,7 +22,12 @@ export interface PackLimit {
   /** The limit, in ten-thousandths. */
   readonly max: bigint;
   readonly symbol: string | null;
-  /** What is reduced if the limit is exceeded: the field itself, the `size` that it scales with, or nothing. */
+  /**
+   * What the gate lowers if the limit is exceeded:
+   * - `field`: the limited field itself.
+   * - `size`: the order's size, because the limited field is proportional to it.
+   * - `nothing`: the action is denied.
+   */
   readonly trims: 'field' | 'size' | 'nothing';
   readonly group: 'guarded' | 'hedging';
 }

@@ -20,8 +20,8 @@ export interface HaltRules {
   readonly within: Millis;
   readonly commands: {
     /**
-     * A freeze is triggered if an operator's commands in one minute exceed both `min` and the operator's usual rate multiplied by
-     * `times`.
+     * An operator's commands trigger a freeze if their number in one minute exceeds both `min` and `times` × the operator's usual
+     * rate.
      */
     readonly times: number;
     readonly min: number;
@@ -118,6 +118,7 @@ export class HaltWatchdog {
     const { breaches, within } = this.#rules;
     const rule = (Object.hasOwn(breaches, breach) ? breaches[breach] : breaches['other']) ?? { reports: 1, sources: 1 };
     const key = `${breach} ${scope ?? ''}`;
+    // Keep only recent reports, and a bounded number of them.
     const reports = (this.#reports.get(key) ?? []).filter(({ at }) => now - at < within).slice(-rule.reports * 4);
     reports.push({ at: now, source });
     this.#reports.delete(key);
@@ -131,6 +132,7 @@ export class HaltWatchdog {
   }
 
   #operatorActivity(by: string, now: Millis): OperatorActivity {
+    // One counter, over a sliding minute of 12 buckets.
     const activity = this.#operators.get(by) ?? { minute: new SlidingCounts(1, 12, MINUTE / 12), usual: 0, since: now };
     this.#operators.delete(by);
     this.#operators.set(by, activity);

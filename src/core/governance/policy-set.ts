@@ -17,9 +17,9 @@ import { EvaluationError, showValue } from './values.ts';
 const PACKS_MAX = 100;
 
 export interface PolicySetInput {
-  /** All policies, including those that `guardrailPolicies` generated, as parsed by Cedar. */
+  /** All policies as parsed by Cedar, including those that `guardrailPolicies` generated from the packs. */
   readonly policies: readonly PolicySource[];
-  /** Cedar's JSON form. */
+  /** The schema, in Cedar's JSON form. */
   readonly schema: unknown;
   readonly packs: readonly GuardrailPack[];
   /** Cedar's JSON form of the entities that every request sees. */

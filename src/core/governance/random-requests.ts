@@ -33,7 +33,7 @@ interface Namespace {
   >;
 }
 
-/** A request in Cedar's JSON form. Its entities override those of the set with the same id. */
+/** A request in Cedar's JSON form. An entry of `entities` overrides the policy set's entity with the same id. */
 export interface RandomRequest {
   readonly principal: Uid;
   readonly action: Uid;
@@ -47,12 +47,14 @@ interface Uid {
 }
 
 const DEPTH_MAX = 6; // nesting of generated values
+/** Sample values of Cedar's extension types, used in addition to those in the policies. */
 const EXTENSIONS: Readonly<Record<string, readonly string[]>> = {
   decimal: ['0.0', '1.0', '-1.0', '0.0001', '922337203685477.5807'],
   ipaddr: ['10.0.0.1', '127.0.0.1', '::1', '10.0.0.0/8'],
   datetime: ['1970-01-01', '2024-02-29T23:59:59.999Z', '2026-11-20T12:00:00Z'],
   duration: ['0ms', '1h', '-1d', '30m'],
 };
+/** The function that creates a value of an extension type, where its name differs from the type's. */
 const CONSTRUCTOR: Readonly<Record<string, string>> = { ipaddr: 'ip' };
 
 /** The constants that occur in the policies and entities. */

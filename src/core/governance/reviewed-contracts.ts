@@ -1,7 +1,7 @@
 /**
  * A policy set pins the versions of contracts that hosts may use, and two reviewers must sign each set. One person therefore
- * cannot change a contract in code, or remove its need for approval by the policy gate (`risk: 'gated'`). This module checks the
- * compatibility of changes, and finds a host's unreviewed contracts. The runtime refuses to start a host that has any.
+ * cannot change a contract in code, or remove its need for approval by the policy gate (`risk: 'gated'`). This module checks that
+ * changes to contracts are compatible. It also finds the unreviewed contracts of a host, which keep that host from starting.
  */
 import { InvalidOptionError } from '../kernel/index.ts';
 import { type Bump, compareVersions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
@@ -69,8 +69,10 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
 }
 
 /**
- * Selects the contracts in `used` that differ from their reviewed version, or that were never reviewed and are not built in
- * (`isBuiltIn`). `isCompatibleSuccessor` exempts a built-in contract that is a compatible successor of the reviewed version.
+ * Selects the contracts in `used` that lack a review. `inForce` has the reviewed versions. A contract is selected in two cases:
+ * - It has no reviewed version, and is not built in.
+ * - It differs from its reviewed version, and `isCompatibleSuccessor` does not exempt it as a compatible update of a built-in
+ * contract.
  */
 export function unreviewedContracts(
   inForce: readonly Contract[],

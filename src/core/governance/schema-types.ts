@@ -68,7 +68,8 @@ export function schemaTypes(schema: unknown): SchemaTypes {
   const [commonTypes, entityTypes] = [declared((json) => json.commonTypes), declared((json) => json.entityTypes)];
   const resolved = new Map<string, DeclaredType | null>();
 
-  // Cedar's order: the current namespace before the empty one, common types before entity types, built-in types last.
+  // Resolves a type name in Cedar's order. The current namespace comes before the empty one. Within each, common types (aliases)
+  // come before entity types. Built-in types come last.
   const lookUp = (name: string, namespace: string): DeclaredType | null => {
     for (const full of name.includes('::') ? [name] : [qualify(namespace, name), name]) {
       const common = commonTypes.get(full);

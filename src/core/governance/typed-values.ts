@@ -1,7 +1,9 @@
 /**
- * Converts values to the types that the schema declares, as Cedar does. At any depth, `{type, id}` becomes an entity, and a
- * string or `{fn, arg}` an extension value. A value of the wrong type would make `==` and `contains` silently false, and so
- * disable a `forbid`. Reading such an attribute is therefore an evaluation error, which denies the request.
+ * Converts JSON values to the types that the Cedar schema declares, as Cedar does. At any depth, `{type, id}` becomes an entity,
+ * and a string or `{fn, arg}` becomes an extension value such as a decimal.
+ *
+ * A value of the wrong type would make `==` and `contains` silently false, and so disable a `forbid`. Reading such an attribute
+ * is therefore an evaluation error, which denies the request.
  */
 import { type EntityInput, readEntityRef } from './entities.ts';
 import { decimal, EXTENSION_FUNCTIONS } from './extensions.ts';

@@ -48,7 +48,10 @@ export class Decimal {
   }
 }
 
-/** A finite JSON number as the decimal that it is written as. Nothing is rounded, so no comparison changes its result. */
+/**
+ * Converts a finite number to a decimal with exactly the digits of its JSON text. Digits beyond the fourth decimal place are kept
+ * in `precise`, so rounding cannot change a comparison.
+ */
 export function decimalOfNumber(number: number): Decimal {
   const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([+-]\d+))?$/.exec(String(number))!;
   const digits = BigInt(whole! + fraction);

@@ -23,7 +23,7 @@ export interface Target {
   readonly room: string;
   /** Whether the payload's `sender` field must match the envelope's source. */
   readonly namesSender: boolean;
-  /** The metric for the latency from a message's time until it is durable. */
+  /** The name of the metric for the time from sending a message until its handling is durable. */
   readonly durableMs: string;
 }
 
@@ -93,16 +93,18 @@ export class Admission {
   }
 
   /**
-   * Checks a message on arrival. `signed` is the envelope whose signature is verified. It differs from `envelope` for a retry,
-   * which has a new time, and is null for a local message, which has no signature.
+   * Checks a message on arrival. `signed` is the envelope whose signature is verified:
+   * - Normally it is `envelope` itself.
+   * - For a retried dead letter it is the original, because the retry has changed the time.
+   * - For a message between actors of this host it is null, because there is no signature.
    */
   admit(envelope: Envelope, now: Millis, signed: Envelope | null = envelope): Admitted {
     const signatureRefusal = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
     if (signatureRefusal !== null) return { ok: false, refusal: signatureRefusal, authentic: false };
     const target = this.#targets.get(envelope.type);
     if (target === undefined) return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
-    // `place` names the host to which the sender routed an agent's message. Such a message is admitted even if the agent has left
-    // this host, because it may be a duplicate of a message that was handled here. The move is checked after deduplication.
+    // If the sender routed an agent's message to this host (`place`), it is admitted even though the agent may have left. It
+    // could be a duplicate of a message that was handled here, so the move is checked only after deduplication.
     if (envelope.place?.host !== this.#hostAddress && !this.hears(envelope.audience)) {
       return rejected(
         'not-for-me',
@@ -118,7 +120,7 @@ export class Admission {
         `the ttl of ${envelope.type} must be ${contract.ttlMin} to ${contract.ttlMax} ms, got ${envelope.ttl}`,
       );
     }
-    // The sender used another version of the contract, so the data is projected onto this host's version.
+    // The sender used another version of the contract, so convert the data to this host's version.
     if (envelope.dataschema !== contract.hash) {
       if (!/^[0-9a-f]{64}$/.test(envelope.dataschema))
         return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
@@ -178,9 +180,11 @@ export class Admission {
   }
 
   /**
-   * Why an effect in these scopes of this host may not start now, or null. `phase` says whether the effect is new work or
-   * continues accepted work. The lease, which permits the host to start effects, carries the epoch of the newest halt, and so
-   * reveals a missed halt.
+   * Returns the refusal if a halt forbids an effect in these scopes now, and otherwise null. `phase` says whether the effect is
+   * new work or continues accepted work.
+   *
+   * A host needs a short lease to start effects. That lease carries the epoch of the newest halt, so a higher epoch than this
+   * host knows means that it has missed a halt.
    */
   haltRefusal(scopes: readonly string[], phase: WorkPhase): Refusal | null {
     const { halt, clock } = this.#options;
@@ -190,7 +194,7 @@ export class Admission {
     return this.halts.refusal(this.scopes(scopes), phase, lease, clock.monotonic());
   }
 
-  /** The refusal of new work during a freeze, or null. */
+  /** Returns the refusal for new work if the host is frozen, and otherwise null. A freeze is the halt level that `thaw` lifts. */
   frozen(): Refusal | null {
     if (this.#options.halt === undefined) return null;
     const { state, record } = this.halts.state(this.scopes([]));
@@ -198,7 +202,7 @@ export class Admission {
     return { reason: 'halted', detail: `${record.scope} is frozen by ${record.by}: no new work starts (${record.reason})` };
   }
 
-  /** All halt scopes that cover these scopes on this host. */
+  /** The given scopes and this host's own, together with all their ancestors. */
   scopes(more: readonly string[]): readonly string[] {
     return more.length === 0 ? this.#scopes : withAncestors([...this.#scopes, ...more]);
   }

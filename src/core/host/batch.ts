@@ -30,7 +30,9 @@ export type ActivityOrder =
       /** The activity's key within the host, `<actor>/<key>`. */
       readonly at: string;
       readonly activity: Activity;
-      /** The canonical JSON of its payload, made while the input that caused it is known. */
+      /**
+       * The canonical JSON of the activity's payload. It is serialized early, so that an error is attributed to the right input.
+       */
       readonly payload: string;
       readonly causation: Id | null;
     }
@@ -73,8 +75,8 @@ export interface AfterCommit {
 }
 
 /**
- * This is a class rather than an object literal for the sake of garbage collection. V8 may allocate literals directly in the old
- * generation, where an unreachable object keeps its fields alive until a full collection. The same applies to `Entry`.
+ * This class and `Entry` are not object literals, in order to help garbage collection. V8 may allocate literals directly in the
+ * old generation, where an unreachable object keeps its fields alive until a full collection.
  */
 class Write implements RecordWrite {
   readonly room: string;
@@ -111,9 +113,15 @@ class Entry implements LedgerDraft {
 /** The writes of a batch. Only the last write of each record is kept, in the position of its first. */
 export class Writes {
   readonly list: RecordWrite[] = [];
-  /** By key: the index of the last write with that key. Built once there are more than `LINEAR_SEARCH_MAX`. */
+  /**
+   * The first half of a hash index over `list`, built once it has more than `LINEAR_SEARCH_MAX` writes. Maps a record key to the
+   * position of the last write with that key.
+   */
   #lastIndexByKey: Map<string, number> | null = null;
-  /** For each index in `list`, the index of the previous write that has the same key but another actor or table, or -1. */
+  /**
+   * The second half of the index, which chains writes that share a key but differ in actor or table. For each position in `list`,
+   * it has the previous such position, or -1.
+   */
   readonly #previousIndex: number[] = [];
   readonly #observer: WriteObserver | null;
 
@@ -139,7 +147,10 @@ export class Writes {
     return -1;
   }
 
-  /** Returns the index of the record's write. If there is none, returns -1 and indexes the write that the caller then appends. */
+  /**
+   * Returns the position of the record's write in `list`. If there is none, it returns -1, and adds the next free position to the
+   * index, because the caller then appends the write.
+   */
   #lookUp(actor: string, table: string, key: string): number {
     if (this.#lastIndexByKey === null) {
       this.#lastIndexByKey = new Map();
@@ -175,12 +186,12 @@ export class Batch {
   readonly sends: Send[] = [];
   readonly timers: { readonly key: string; readonly at: Millis | null }[] = [];
   readonly orders: ActivityOrder[] = [];
-  /** For each activity, the highest fencing token that this batch requests. */
+  /** For each activity, the highest fencing token that this batch requests. A further request must exceed it. */
   fences: Map<string, number> | null = null;
   /** Activities whose outcome this batch handles. */
   readonly finished: InFlight[] = [];
   readonly buried: Buried[] = [];
-  /** The keys of the dead letters to remove, because the current actor has taken up their messages again. */
+  /** The keys of dead letters to remove, because the current actor has resumed their messages by itself. */
   settledLetters: string[] | null = null;
   readonly measures: { readonly name: string; readonly value: number }[] = [];
   readonly after: AfterCommit[] = [];

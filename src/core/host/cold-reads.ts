@@ -1,7 +1,7 @@
 /**
- * Reads of cold records (those that stay in the store until they are requested) within one incarnation of a host. The store only
- * has to return what was durable when it was queried. Newer writes stay in an overlay, which is applied when the result is
- * handled, so a result is never stale.
+ * Reads of cold records, which stay in the store until they are requested. A read is asynchronous, so the store's answer can lack
+ * writes that were not yet durable. Those writes are kept in memory, in an *overlay*, and are merged into the answer when it is
+ * handled. A result is therefore never stale. One instance serves one incarnation of a host.
  */
 import { HighChurnMap } from '../kernel/index.ts';
 import { compareKeys, isInRange } from '../ports/cold-records.ts';
@@ -38,8 +38,8 @@ export class ColdReads<T> {
   #handled = 0;
   #unsent: Read<T>[] = [];
   /**
-   * Durable writes that must stay in the overlay for now, because reads that were requested earlier may have missed them. They
-   * are removed once `afterReads` reads have been handled.
+   * Writes that are durable but cannot leave the overlay yet, because the store may have answered an earlier read without them.
+   * They are removed once `#handled` reaches `afterReads`.
    */
   readonly #awaitingRemoval: { readonly writes: readonly RecordWrite[]; readonly afterReads: number }[] = [];
 
@@ -122,15 +122,15 @@ export class ColdReads<T> {
     const { query, rows } = read;
     if (!('keys' in query)) return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
     const overlay = this.#overlay(query.room, query.table)!;
-    // Copied, because a write that is durable already may leave the overlay before this read is handled.
+    // Copy the overlay's records into the read now, because they may leave the overlay before the read is handled.
     read.rows = query.keys.map((key) => overlay.get(key)).filter(exists);
     const keys = query.keys.filter((key) => !overlay.has(key));
     return keys.length === 0 ? null : { ...query, keys };
   }
 
   /**
-   * Applies the overlay to the rows from the store. Returns null if newer deletions have made a page too short although the store
-   * has more rows, so that the read must continue.
+   * Merges the overlay into the rows from the store. Returns null if the read must fetch more rows. That happens when the overlay
+   * has deleted some rows of a page, and the store has further ones.
    */
   #applyOverlay({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
     const overlay = this.#overlay(query.room, query.table)!;

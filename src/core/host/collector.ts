@@ -19,7 +19,7 @@ export class Collector {
 
   constructor(room: string, version: number, nextId: () => Id) {
     this.#actor = room;
-    // Own enumerable functions, because wrappers of an actor spread this object.
+    // These are plain properties instead of class methods, because code that wraps an actor copies this object with `...`.
     this.effects = {
       put: (table, key, value) => this.#current().put(room, version, table, key, value),
       read: (key, query) => {
@@ -30,8 +30,8 @@ export class Collector {
       },
       send: (draft) => {
         const { sends } = this.#unlessLoading('send');
-        // Serialize now, so that a value that is not JSON fails while its input is known. `perform` does the same with its
-        // payload.
+        // Serialize now, so that an error for a value that is not JSON is attributed to the current input. `perform` does the
+        // same with its payload.
         let data: string | null = null;
         if (draft.contract.durability === 'durable') data = canonicalJson(draft.data);
         else assertCanonical(draft.data);

@@ -10,7 +10,8 @@ import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 
 const LETTERS_MAX = 4096; // far more than an operator can review
 const CHARS_MAX = 64 * 1024 * 1024; // bounds their memory
-const MESSAGE_CHARS_MAX = 20 * 1024 * 1024; // above the largest payload; escaped, it still fits in a record of the host
+// Larger than any payload, yet small enough to fit in one of the host's records after JSON escaping.
+const MESSAGE_CHARS_MAX = 20 * 1024 * 1024;
 const HISTORY_MAX = 16;
 const PAGE_MAX = 100;
 const PAGE_CHARS_MAX = 256 * 1024; // the size limit of one page
@@ -58,7 +59,10 @@ export class DeadLetters {
     return { reason: 'corrupt', detail: `dead letter ${key} was modified in the store (${what}) and cannot be retried: drop it` };
   }
 
-  /** Adds a letter, or another attempt to an existing one. `history`: the attempts before this one. */
+  /**
+   * Adds a letter, or adds a failed attempt to an existing one. `history` lists the attempts before this one. The oldest letters
+   * are then evicted if a limit is exceeded.
+   */
   add(newLetter: NewLetter, refusal: Refusal, history: readonly host.DeadTry[], now: Millis, batch: Batch, id: () => Id): void {
     const known = this.get(newLetter.key);
     const chars = newLetter.bytes?.length ?? 0;
@@ -122,11 +126,12 @@ export class DeadLetters {
   }
 
   /**
-   * The keys of this actor's outgoing dead letters with this idempotency key. They are dropped when the actor revokes (withdraws)
-   * that message.
+   * Finds the dead letters to drop when an actor withdraws (revokes) its outgoing message with this idempotency key. Returns
+   * their keys.
    */
   revoked(actor: string, idempotencyKey: string): readonly string[] {
-    // This cannot match inside a string value, where the quotes would be escaped.
+    // A substring search in the envelope's JSON avoids parsing it. The text cannot match inside a string value, where the quotes
+    // would be escaped.
     const keyJson = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`;
     const all = [...this.#letters.values()].map(({ letter }) => letter);
     return all

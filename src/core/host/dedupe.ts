@@ -1,15 +1,20 @@
 /**
- * The idempotency keys of handled durable messages, with their results. A key is written in the transaction of its message and is
- * valid for max(ttl + clock skew, 24 h). Keys are cold records (read from the store on demand) under a keyed hash, so only the
- * disk limits their number. A message waits for the lookup of its key unless a bounded cache can answer. A periodic *sweep*
- * deletes expired keys.
+ * Detects duplicate messages, by storing the idempotency key and the result of each durable message that was handled. A key is
+ * written in the transaction of its message and is valid for max(ttl + clock skew, 24 h). A periodic *sweep* deletes expired
+ * keys.
+ *
+ * Keys are cold records (read from the store on demand), so only the disk limits their number. A message waits for the lookup of
+ * its key unless a bounded cache can answer. Each key is stored under its keyed hash:
  *
  *   seen/<hash>                 { until, result }         one for each key
- *   seen/@<agent hash><hash>    { key, until, result }    a copy if the message was for an agent, which takes its keys when it moves
+ *   seen/@<agent hash><hash>    { key, until, result }    a copy for an agent, so that its keys can move with it
  *   seen-state/state            the secret of the hash, and the progress of the sweep
  *
- * While messages with a key are in progress, they share a `Slot` in memory. Its `name` is the key's hash, and `users` counts its
- * references. Its `kept` is the stored record, null if there is none, or undefined while the lookup runs.
+ * While messages with one key are in progress, they share a `Slot` in memory, with these fields:
+ * - `name`: the key's hash.
+ * - `users`: a reference count.
+ * - `kept`: the stored record, null if there is none, or undefined while the lookup runs.
+ * - `isPending`: the message was handled, but that is not durable yet.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
@@ -20,6 +25,7 @@ import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import { type StoredKey, KeyCache } from './key-cache.ts';
 import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 
+/** The tolerated difference between the clocks of two hosts. */
 export const SKEW: Millis = 2000;
 export const KEYS_TABLE = 'seen';
 export const KEYS_STATE_TABLE = 'seen-state';
@@ -29,7 +35,8 @@ export const KEYS_STATE_TABLE = 'seen-state';
  */
 export const LEGACY_KEYS_TABLE = 'dedupe';
 const KEEP_MIN: Millis = 24 * 60 * 60 * 1000;
-const SWEEP_EVERY: Millis = KEEP_MIN / 4; // the sweep reads each key about four times, and deletes it up to 6 h after it expires
+// Four sweeps in a key's shortest lifetime, so a key is deleted at most 6 h after it expires.
+const SWEEP_EVERY: Millis = KEEP_MIN / 4;
 const SWEEP_PAGE = 512;
 const CONVERT_PER_TURN = 1024;
 
@@ -46,12 +53,12 @@ export interface DedupeOptions {
 interface State {
   /** 32 hexadecimal digits. */
   readonly secret: string;
-  /** When the next sweep is due, and the last key that the current one has passed. */
+  /** `sweepAt` is when the next sweep is due. `sweptTo` is the last record that an unfinished sweep has reached, or ''. */
   readonly sweepAt: Millis;
   readonly sweptTo: string;
   /**
-   * When the last *bare* key expires. An early version of Skein stored only the idempotency key, without the sender and audience.
-   * Current keys are JSON arrays, so they start with `["`.
+   * When the last *bare* key expires. Early versions of Skein stored the idempotency key alone (bare). A current key also has the
+   * sender and audience, in a JSON array, so it starts with `["`.
    */
   readonly bareUntil: Millis;
 }
@@ -133,7 +140,7 @@ export class Dedupe {
     if (bare !== null) this.#releaseSlot(bare);
   }
 
-  /** Stores a key that another host handled for an agent that moves here. */
+  /** Stores a key from another host, when its agent moves from that host to this one. */
   inherit({ key, until, result }: host.Handled, agent: string, now: Millis, batch: Batch): void {
     if (until <= now) return;
     const name = this.#recordKey(key);
@@ -153,7 +160,7 @@ export class Dedupe {
     return { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
   }
 
-  /** Reads the keys of all lookups that were started since the last call from the store, in batches. */
+  /** Asks the store for the keys of all lookups that were started since the last call, in batches. */
   flush(): void {
     if (this.#unrequested.length === 0) return;
     // A slot without users belongs to a message that was refused.
@@ -204,6 +211,7 @@ export class Dedupe {
     const name = this.#recordKey(key);
     let slot = this.#slots.get(name);
     if (slot === undefined) {
+      // If the cache has every key ever stored, a miss proves that the key is new, and no read is needed.
       const isAbsentIfUncached = !this.#hasOlderKeys && !this.#cache.hasEvicted;
       slot = new Slot(name, this.#cache.get(name) ?? (isAbsentIfUncached ? null : undefined));
       this.#slots.set(name, slot);
@@ -244,7 +252,10 @@ export class Dedupe {
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_STATE_TABLE, 'state', { ...state });
   }
 
-  /** 128 bits of a keyed hash. Record keys are not encrypted, so they must not reveal the sender's key. */
+  /**
+   * The name under which a key is stored: a 128-bit keyed hash, made of two 64-bit hashes. The store does not encrypt record
+   * names, so they must not reveal the sender's key.
+   */
   #recordKey(key: string): string {
     const { first, second } = this.#secrets();
     const hash = this.#hash;

@@ -40,13 +40,18 @@ export class Delivery {
   /** Restores a stored message between two actors of this host, which an earlier incarnation did not handle. */
   load(key: string, envelope: Envelope): Message {
     this.#outboxNext = Math.max(this.#outboxNext, Number(key));
+    // The message was loaded from the store, so it no longer has to wait for a commit (`dependsOn`).
     return new Message({ ...envelope, dependsOn: 0 }, key, null, null);
   }
 
   /**
-   * Chooses the destination of a message, and adds a durable message's record to the batch. It sets one of `send.local`,
-   * `send.ephemeral` and `send.pending`, unless the message is denied or must wait for an earlier one. `send.data` is null if the
-   * message is not durable. `sequence` is the number of the commit that the message depends on.
+   * Chooses the destination of a message, and records the choice in `send`:
+   * - `local`: an actor of this host.
+   * - `ephemeral`: another host, for a message that is not durable (`send.data` is null).
+   * - `pending`: another host, through the outbox. It stays null if the message must wait for an earlier one.
+   *
+   * None is set if the gate denies the message. A durable message's record is added to the batch. `sequence` is the commit that
+   * must be durable before the message leaves the host.
    */
   route(send: Send, now: Millis, sequence: number, batch: Batch): void {
     send.isRouted = true;
@@ -164,8 +169,8 @@ export class Delivery {
    */
   redeliver(letter: host.DeadLetter, now: Millis, batch: Batch, enqueue: (message: Message) => void): Refusal | null {
     const original = { ...(JSON.parse(letter.bytes!) as Envelope), time: now, approvals: [], dependsOn: 0 };
-    // `check` always fails, which denies a message that the gate trims. Only the receiver has the contract to validate the
-    // trimmed data.
+    // The contract is not available here, so trimmed data could not be validated. The `check` that always fails therefore denies
+    // any message that the gate trims.
     const risk = letter.gated ? 'gated' : 'open';
     const approved = this.#admission.approve(original, { risk, check: () => false }, now, true);
     this.#auditDecision(original.id, approved, now, batch);

@@ -1,9 +1,11 @@
 /**
- * Chooses a host's next input and passes it to whatever handles it.
+ * Chooses a host's next input and passes it to whatever handles it. The effects of each input are collected in a `Batch`.
  *
- * An `Incarnation` has the host's sources of input: `cold` has the results of reads from the store, `urgent` has activity
- * outcomes, local messages and ledger entries, and `intake` has the inbox of outside messages. The effects of each input are
- * collected in a `Batch`.
+ * The inputs come from these fields of the host's `Incarnation`:
+ * - `cold`: the results of reads from the store.
+ * - `urgent`: activity outcomes, messages between this host's actors, and ledger entries to write.
+ * - `timers`: the timers that are due.
+ * - `intake`: the inbox of messages from outside.
  */
 import { host } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
@@ -28,9 +30,9 @@ export class Dispatcher {
   }
 
   /**
-   * Prevents starvation of control messages when other inputs keep the host from its inbox. After `STARVED_TURNS_MAX` such turns,
-   * every second turn starts with a control message. `shift(() => true)` treats all actors as held back, which leaves only
-   * control messages.
+   * Keeps control (priority 0) messages from starving while other inputs keep the host from its inbox. After `STARVED_TURNS_MAX`
+   * such turns, every second turn starts with a control message. The argument of `shift` selects the actors that may get only
+   * control messages, which here is all of them.
    */
   beginTurn({ intake, urgent }: Incarnation): void {
     this.#starvedTurns += 1;
@@ -74,11 +76,13 @@ export class Dispatcher {
     switch (input.kind) {
       case 'message':
         return current.intake.handle(input, now, batch);
+      // Reports from an actor's running activities, such as a handler's finished step.
       case 'local':
         current.feed(input.room, { kind: 'local', requests: input.requests }, null, now, batch);
         return current.intake.acknowledgeAfter(input, batch);
       case 'timer': {
         const [actor, key] = splitTimer(input.key);
+        // The host's own timers are for resending unacknowledged messages.
         if (actor === HOST_ACTOR) return endSend(current, current.peers.due(input.key, now, batch), now, batch);
         current.feed(actor, { kind: 'timer', key }, null, now, batch);
         return failures.isEmpty ? undefined : failures.succeeded(inputName(input), now);
@@ -140,7 +144,10 @@ export function giveUp(current: Incarnation, input: Input, refusal: Refusal, now
   }
 }
 
-/** Finishes a message to another host, if it has left the outbox (`ended`). */
+/**
+ * Passes on a message that has left the outbox for other hosts, so that the next one is sent or a dead letter is made. `ended` is
+ * null if the message is still in the outbox, or unknown.
+ */
 function endSend({ hostActor }: Incarnation, ended: Ended | null, now: Millis, batch: Batch): void {
   if (ended !== null) hostActor.ended(ended, now, batch);
 }

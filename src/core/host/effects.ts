@@ -3,9 +3,11 @@
  * is durable, and after the policy gate, the halts and the runtime's `permit` callback have allowed it, in that order. Each
  * attempt has exactly one outcome.
  *
- * An `InFlight` tracks one attempt from its intent to its outcome. Its `at` is the key `<actor>/<key>`, and its `prevented` is an
- * outcome to report instead of starting it. A *fence* is a fencing token: an actor raises it to replace an activity under the
- * same key. In a *reload*, the host rebuilds its actors from the store after a failure, while this adapter lives on.
+ * An `InFlight` tracks one attempt from its intent to its outcome. Its `at` is the activity's name, `<actor>/<key>`. If its
+ * `prevented` is set, that outcome is reported and the attempt never starts.
+ *
+ * A *fence* is a fencing token: an actor raises it to replace an activity under the same key. In a *reload*, the host rebuilds
+ * its actors from the store after a failure, while this adapter and its running activities live on.
  */
 import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
@@ -18,7 +20,7 @@ import { canonicalRequest } from './canonical-text.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { HostOptions } from './options.ts';
 
-export const ACTIVITIES_MAX = 4096; // in flight or queued; an intent beyond it is answered `overloaded`
+export const ACTIVITIES_MAX = 4096; // running or waiting to start; a further activity is refused as `overloaded`
 const TABLE = 'activity';
 
 /** An intent as it is stored. */
@@ -40,9 +42,12 @@ export class EffectAdapter {
   readonly #admission: () => Admission;
   readonly #onOutcome: (flight: InFlight, outcome: Outcome) => void;
   readonly #inFlight = new HighChurnMap<string, InFlight>();
-  /** The attempts that the runtime still runs, by key and fence, including those that no actor waits for any more. */
+  /**
+   * The attempts that are still running, by key and fence. Unlike `#inFlight`, it includes those that no actor waits for any
+   * more.
+   */
   readonly #running = new HighChurnMap<string, InFlight>();
-  /** The activities that were in flight before a reload, until the records show which of them continue. */
+  /** The activities that were in flight before a reload. `recover` takes back those that have a stored intent. */
   readonly #inherited = new Map<string, InFlight>();
 
   constructor(options: HostOptions, admission: () => Admission, onOutcome: (flight: InFlight, outcome: Outcome) => void) {
@@ -109,6 +114,7 @@ export class EffectAdapter {
       const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
       this.#track(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
+      // A `pure` activity has no external effect, so it is left out of the ledger.
       if (order.activity.kind !== 'pure')
         batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
       actions.push(() => this.#start(flight));
@@ -124,7 +130,8 @@ export class EffectAdapter {
     batch.finished.push(flight);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
-    // The journal is not signed, so the ledger records the hash of the outcome.
+    // An outcome's content is stored only in the journal, which is not signed. Its hash goes into the ledger, so that tampering
+    // can be detected.
     const { journal } = this.#options;
     const text = journal === undefined ? null : canonicalJson(outcome);
     const digest = text === null ? null : (journal?.digest?.(text) ?? sha256Hex(text));
@@ -139,9 +146,12 @@ export class EffectAdapter {
   }
 
   /**
-   * Recovers a stored intent that has no outcome. An attempt that survived the reload continues. Otherwise the activity runs
-   * again if that is safe, and an at-most-once activity (`once`) gets the outcome `unknown`. `findFailure` returns a refusal if
-   * this activity's outcome keeps making its actor throw.
+   * Recovers a stored intent that has no outcome. The first matching case applies:
+   * 1. The attempt survived the reload: it continues.
+   * 2. Its outcome keeps making the actor throw: the actor gets the refusal from `findFailure` instead.
+   * 3. It is an at-most-once activity (`once`): it gets the outcome `unknown`.
+   * 4. It was cancelled: it gets the outcome `cancelled`.
+   * 5. Otherwise it runs again, as a new attempt.
    */
   recover({ cancelled, ...stored }: StoredIntent, findFailure: (flight: InFlight) => Refusal | null, batch: Batch): void {
     const at = flightKey(stored.room, stored.key);
@@ -234,6 +244,7 @@ export class EffectAdapter {
     const authorized = this.#authorize(flight);
     if ('reason' in authorized) {
       const { decision } = flight;
+      // A freeze is the halt level that `thaw` lifts.
       const isFrozen = authorized.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
       return this.#reportOutcome(flight, {
         status: 'refused',
@@ -269,7 +280,8 @@ export class EffectAdapter {
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
       if (decision.verdict === 'trim') authorized = { ...request, payload: decision.input };
     }
-    // Each halt level allows different phases: work that only winds down, work that continues, or new work.
+    // Classify the work, because each halt level allows different kinds: `reducing` only winds work down, `continuing` belongs to
+    // work that was already accepted, and `new` is the rest.
     const phase = request.reduces === true ? 'reducing' : this.#admission().startingWork.has(request.room) ? 'new' : 'continuing';
     return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(authorized) ?? authorized;
   }

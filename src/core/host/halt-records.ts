@@ -1,8 +1,8 @@
 /**
- * One host's copy of the shared log of halts. It is a grow-only set, which merges to the same state in any order. A record is
- * either a halt, or has the state `RUNNING` and ends the halt whose epoch is in its `ends`.
+ * One host's copy of the shared log of halts. It is a grow-only set, which merges to the same state in any order. There are two
+ * kinds of record: a halt, and a resume. A resume has the state `RUNNING`, and its `ends` is the epoch of the halt that it ends.
  *
- * A host also needs a *permission lease*, which allows it to start effects for a short time and names the newest epoch. Effects
+ * To start effects, a host also needs a *permission lease*, which is valid for a short time and names the newest epoch. Effects
  * are refused until the log has been read, after the lease has expired, and while the lease names an epoch that is missing here.
  */
 import { assert, type MonotonicMillis } from '../kernel/index.ts';
@@ -99,8 +99,8 @@ function severity({ state }: HaltRecord): number {
 }
 
 /**
- * The most severe halt in force, and the oldest among equals. A halt whose level has no `liftedBy` is permanent, even if a record
- * claims to end it.
+ * The most severe halt in force, and the oldest among equals. A resume cannot end a halt of a permanent level, which is one whose
+ * `liftedBy` is null.
  */
 function mostSevereHalt({ halts, ended }: Scope): HaltRecord | null {
   let worst: HaltRecord | null = null;

@@ -19,7 +19,10 @@ export interface HeldLeaseOptions {
   /** The holder's name, unique to this attempt. A restarted process uses a new name, and waits like any other contender. */
   readonly who: string;
   readonly ttlMs: Millis;
-  /** The time that a holder may need to stop; at least the clock drift within one term. */
+  /**
+   * Extra time that contenders wait after a term has ended, so that the holder can stop. It must cover at least the clock drift
+   * within one term.
+   */
   readonly graceMs: Millis;
   /** Reads a monotonic clock. */
   readonly now: () => number;
@@ -68,8 +71,8 @@ export class HeldLease {
   }
 
   /**
-   * Releases the lease, or stops competing for it. After `done`, another contender can acquire the lease at once, or at the end
-   * of its term if the release could not be written.
+   * Releases the lease, or stops competing for it. Once `done` is called, another contender can acquire the lease. If the release
+   * could not be written, the contender has to wait for the end of the term instead.
    */
   release(done: () => void = noop): void {
     if (this.#onReleased !== null) return done();
@@ -160,8 +163,8 @@ export class HeldLease {
   }
 
   /**
-   * Schedules the next step. Unless the lease is held, that step reads the store first, because the holder may have renewed the
-   * lease, or a write that reported an error may have succeeded.
+   * Schedules the next step. A contender that does not hold the lease first rereads the store, because its view may be stale: the
+   * holder may have renewed the lease, or a write that reported an error may have succeeded.
    */
   #scheduleStep(ms: Millis): void {
     this.#cancelStepTimer = this.#options.after(Math.max(1, ms), () => (this.#held ? this.#step() : this.#read()));

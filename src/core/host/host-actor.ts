@@ -38,11 +38,11 @@ export interface HostActorParts {
   readonly nextId: () => Id;
   /** Reports halt requests and breaches to the code that decides on halts. */
   readonly observe: ((seen: Observed) => void) | undefined;
-  /** Returns the latest ledger entry for a dead letter, so that a letter that was modified in the store is detected. */
+  /** Returns the latest ledger entry for a dead letter. Comparing the two shows whether the letter was modified in the store. */
   readonly witnessed: HostOptions['witnessed'];
   /** Queues a retried message for its actor. If the actor throws again, the message becomes a dead letter at once. */
   enqueue(message: Message): void;
-  /** Gives a failed timer one more attempt. */
+  /** Lets a timer fire once more, although it has made its actor throw too often. */
   readmit(key: string, now: Millis): void;
   /** Makes a timer due now. */
   fire(key: string, now: Millis): void;
@@ -80,19 +80,21 @@ export class HostActor {
       this.#recordPlacement((envelope.data as { readonly agent: string }).agent, null, envelope, now, batch);
       return null;
     }
+    // The remaining contracts are the commands that retry, restart or drop a dead letter.
     const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
     const letter = letters.get(key);
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const isDrop = envelope.type === host.DropDead.type;
-    // In a command that the host sent to itself, the subject names the operator. Any other command is attributed to its source,
-    // so a peer cannot claim to be someone else.
+    // A local operator's command arrives as a message from the host to itself, with the operator's name in `subject`. For any
+    // other message the `source` is used, so that a peer cannot claim to be someone else.
     const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
     const body = { letter: key, done: isDrop ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
     if (!isDrop) return this.retry(letter, from, now, batch);
     letters.remove(key, batch);
-    if (letter.kind === 'timer') this.#parts.readmit(letterTimerKey(letter), now); // otherwise a later timer with this key would be dropped silently
+    // Clears the timer's failures, or a later timer with this key would be dropped silently.
+    if (letter.kind === 'timer') this.#parts.readmit(letterTimerKey(letter), now);
     return null;
   }
 
@@ -133,7 +135,8 @@ export class HostActor {
     const { letters, nextId, witnessed } = this.#parts;
     const tampering = witnessed === undefined ? null : letters.findTampering(letter, witnessed);
     if (tampering !== null) {
-      // The letter is not written again, because the ledger would then attest its modified content.
+      // Unlike other refusals, this one is not added to the letter. Rewriting the letter would put the hash of the modified
+      // content in the ledger.
       batch.audit(
         { kind: 'input.refused', body: { letter: letter.key, ...tampering } },
         nextId(),
@@ -162,7 +165,7 @@ export class HostActor {
   }
 
   /**
-   * Handles a message to a peer that has left the outbox. Sends the `next` message with the same ordering key, and creates a dead
+   * Call when a message to a peer has left the outbox. Sends the `next` message with the same ordering key, and creates a dead
    * letter if delivery failed.
    */
   ended({ pending, refusal, next }: Ended, now: Millis, batch: Batch): void {
@@ -204,6 +207,7 @@ export class HostActor {
         return null;
       case 'out':
         return delivery.redeliver(letter, now, batch, (message) => this.#parts.enqueue(message));
+      // A message from outside (`in`), or between two actors of this host (`own`), which has no signature.
       case 'in':
       case 'own': {
         const signed = JSON.parse(letter.bytes!) as Envelope;

@@ -61,18 +61,21 @@ export class Host {
   /** Null until the first load begins. */
   #latest: Incarnation | null = null;
   #incarnation = 0;
-  /** True if the actors' state is durable or will be, so that they may answer queries. It stays true after an orderly close. */
+  /** True if the actors may answer queries, because their state is durable or will be. It stays true after an orderly close. */
   #isLoaded = false;
   /** The time for which the clock's alarm is set, null if it is off, or undefined after it has fired. */
   #wakesAt: Millis | null | undefined = undefined;
   #isTurnScheduled = false;
   /** Too many commits are pending. The next one that becomes durable schedules a turn. */
   #isStalled = false;
-  /** Until this time each turn handles only one input, in order to find the input whose effects could not be committed. */
+  /**
+   * Until this time, each turn handles only one input. It is set after `Incarnation.issue` has thrown, to find the input that is
+   * to blame.
+   */
   #onePerTurnUntil: Millis = 0;
-  /** Why the host is waiting. */
+  /** The error that put the host in the phase `waiting`. */
   #storeError: StoreError | null = null;
-  /** Set from a commit that found the disk full until the store is open again. */
+  /** The error of a commit that found the disk full. It is cleared when the store is open again. */
   #diskFull: StoreError | null = null;
   #onClosed: (() => void) | null = null;
 
@@ -120,9 +123,9 @@ export class Host {
   }
 
   /**
-   * Queues a message for one of the actors. The sender must keep the message until `acknowledge` is called with null, and until
-   * then resend it with the same id and idempotency key. A sender on another host is acknowledged with a `host.event.ack.v1`
-   * message instead.
+   * Queues a message for one of the actors. `acknowledge` is called with null once the message has been handled durably. Until
+   * then, the sender must keep the message, and may resend it with the same id and idempotency key. A sender on another host gets
+   * a `host.event.ack.v1` message instead of the callback.
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
     const rejection = this.#findRefusal(() => messageName(envelope));
@@ -133,8 +136,8 @@ export class Host {
   }
 
   /**
-   * Like `deliver`, for what running activities report to their actor before they end, such as a handler's finished step. The
-   * actor receives the requests as one input of the kind `local`. They are not copied.
+   * Like `deliver`, but for the reports of running activities to their actor, such as a handler's finished step. The actor
+   * receives them as one input of the kind `local`. They are not copied.
    */
   submit(submission: Submission, acknowledge: Acknowledge): Delivered {
     const { failures } = this.#parts;
@@ -283,8 +286,8 @@ export class Host {
     const { peers } = current;
     peers.flush(current.nextId);
     const now = clock.now();
-    // After the store has refused a commit's data, the host commits one input at a time, so that the next refusal identifies its
-    // cause.
+    // After the store has rejected the data of a commit, the host *isolates* inputs: it commits one at a time, so that the next
+    // rejection shows which input is to blame.
     const isIsolating = this.#storeFailures.isIsolating(now);
     this.#isStalled = this.#commits.pending >= (isIsolating ? 1 : COMMITS_PENDING_MAX);
     if (this.#isStalled) return;
@@ -380,6 +383,7 @@ export class Host {
     try {
       current = this.#newIncarnation(this.#options.rooms.map((make) => make()));
     } catch (failure) {
+      // Closing the host needs an incarnation, so create an empty one.
       this.#newIncarnation([]);
       return failed(failure);
     }
@@ -442,8 +446,9 @@ export class Host {
     const name = inputName(input);
     const count = this.#parts.failures.add(name, this.#options.clock.now(), error.message);
     this.#options.telemetry.measure('skein_host_room_failures_total', 1);
-    // When an activity's outcome has failed `FAILURES_MAX` times, the actor gets a refusal in its place. A higher count means
-    // that the actor threw on that refusal too, so the host stops.
+    // A message or timer becomes a dead letter after `FAILURES_MAX` failures. An activity's outcome is instead replaced by a
+    // refusal. A higher count means that the actor threw on that refusal too, so the host stops. It also stops if a newer version
+    // of Skein wrote the records.
     if (count > FAILURES_MAX || error instanceof NewerStoreError) return this.#fail(error);
     this.#effects.suspend(discarded.finished);
     this.#recover(() => {
@@ -471,7 +476,8 @@ export class Host {
     const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : toRefusedInput(cause));
     this.#options.telemetry.measure('skein_host_failed_commits_total', 1);
     // `isRefusal` means that the store works but rejected this data. It can be reopened at once, so running activities continue.
-    // Uncommitted outcomes are delivered again, unless the input that caused the refusal is known.
+    // Their uncommitted outcomes are delivered again, unless the input to blame (`cause`) is known. After any other error, all
+    // activities are cancelled.
     if (error.isRefusal) this.#effects.suspend(cause === null ? this.#commits.pendingOutcomes : []);
     else this.#effects.abandon();
     if (waitMs === 0 || (error.code === 'full' && !this.#waitsForSpace(error))) return this.#recover(report);
@@ -483,7 +489,10 @@ export class Host {
     return this.#options.waitsForSpace === true && error instanceof StoreError && error.code === 'full';
   }
 
-  /** Rejects messages, and on a full disk also queries, with the store's error until `#wake` has reopened the store. */
+  /**
+   * Enters the phase `waiting` for `ms`, after which `#wake` reopens the store. Meanwhile messages are rejected with the store's
+   * error. If the disk is full, queries are rejected too.
+   */
   #waitForStore(error: StoreError, ms: number): void {
     this.#storeError = error;
     this.#phase = 'waiting';

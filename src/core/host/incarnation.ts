@@ -47,7 +47,10 @@ export interface HostParts {
   readonly effects: EffectAdapter;
   readonly failures: FailureCounts;
   readonly halts: HaltReader;
-  /** Inputs for ledger entries that no sender would resubmit after a reload. They are kept until they are durable. */
+  /**
+   * Inputs that only write a ledger entry. No sender would resubmit them after a reload, so they are kept here until they are
+   * durable.
+   */
   readonly unwritten: Set<Input>;
 }
 
@@ -117,6 +120,7 @@ export class Incarnation {
         this.urgent.push(message);
       },
       readmit: (key, now) => failures.allowOneMore(`timer ${key}`, now),
+      // A dead letter names a timer as `<actor>/<key>`, whereas `Timers` separates the two with a NUL.
       fire: (key, now) => this.timers.arm(key.replace('/', '\u0000'), now),
     });
     this.intake = new Intake(options, {
@@ -128,8 +132,8 @@ export class Incarnation {
   }
 
   /**
-   * The first half of loading: gives each actor its records. Returns the first batch (the effects to commit together), which
-   * `recover` completes. Throws if an actor throws.
+   * The first half of loading, which gives each actor its records. Returns a batch with the resulting effects, to which `recover`
+   * adds before it is committed. Throws if an actor throws.
    */
   loadActors(incarnation: number, records: readonly StoredWrite[], now: Millis): Batch {
     const { host, seed, journal } = this.#parts.options;
@@ -185,10 +189,11 @@ export class Incarnation {
       const send = batch.sends[i]!;
       if (send.data !== null) this.#delivery.route(send, now, commits.issued + 1, batch);
     }
-    // Create dead letters for the messages that the actor gave up on, and remove the letters whose messages it has taken up
-    // again.
+    // Create dead letters for the messages that the actor gave up on (`buried`), and remove the letters whose messages it has
+    // resumed by itself (`settledLetters`).
     for (let i = buriedBefore; i < batch.buried.length; i++) this.intake.buryOwn(batch.buried[i]!, now, batch);
     for (const key of batch.settledLetters?.splice(0) ?? []) this.hostActor.settleLetter(key, room, now, batch);
+    // `ids` lists the ids that the actor generated, which a replay needs. It is null if the host has no journal.
     if (ids === null) return;
     const journalClass = input.kind === 'message' ? this.admission.target(input.envelope.type)?.contract.journal : 'full';
     options.journal?.record({ room, input, at: now, causation, ids }, journalClass ?? 'full');
@@ -274,7 +279,10 @@ export class Incarnation {
   }
 }
 
-/** Whether the batch needs a commit, before its messages are routed and its intents are written. */
+/**
+ * Predicts whether the batch will need a commit. Routing its messages and storing its activity requests will add writes, so those
+ * count too.
+ */
 function willWrite({ writes, entries, orders, sends }: Batch): boolean {
   if (writes.list.length > 0 || entries.length > 0 || orders.length > 0) return true;
   return sends.some(

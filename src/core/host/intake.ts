@@ -3,9 +3,12 @@
  * Later, `handle` deduplicates it and checks it against its ttl, halts and the policy gate. The sender is acknowledged once the
  * batch (the effects of the turn) is durable.
  *
- * In a `Message`, `outbox` is set if an actor of this host sent it, `letter` is set if it is a retry of that dead letter, and
- * `lookup` is the lookup of its idempotency key. A message is *parked* while that lookup waits for the store. A *breach* is a
- * safety violation that may trigger a halt.
+ * The code branches on three fields of a `Message`:
+ * - `outbox` is set for a *local* message, which an actor of this host sent. It is the key of the message's stored record.
+ * - `letter` is set for a retry. It is the key of the dead letter.
+ * - `lookup` is the lookup of the idempotency key. The message is *parked* while that lookup waits for the store.
+ *
+ * A *breach* is a safety violation that may trigger a halt.
  */
 import { host } from '../contracts/index.ts';
 import { assert, type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
@@ -39,7 +42,7 @@ export interface IntakeParts {
 
 export class Intake {
   readonly inbox: Inbox<Message | Submitted> = new Inbox();
-  /** Messages that have left the inbox but wait, in order, until the idempotency key of the first one has been looked up. */
+  /** Messages that were taken from the inbox but wait for a key lookup. Later messages wait behind them, to keep the order. */
   readonly #parked: Message[] = [];
   readonly #options: HostOptions;
   readonly #parts: IntakeParts;
@@ -75,8 +78,8 @@ export class Intake {
   }
 
   /**
-   * Queues what running activities report to their actor. These requests use priority 0, like control messages, and so stay in
-   * order with a signal or a cancellation.
+   * Queues the reports of running activities to their actor, such as a handler's finished step. They use priority 0, like control
+   * messages, so that they stay in order with signals and cancellations.
    */
   submit({ number, room, requests }: Submission, acknowledge: Acknowledge): Delivered {
     const input: Submitted = { kind: 'local', number, room, requests };
@@ -156,7 +159,8 @@ export class Intake {
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
-    // The dead letter is gone: while this retry was queued, its actor resumed the message, or an operator dropped it.
+    // Skip a retry whose dead letter no longer exists. While the retry was queued, either the actor resumed the message by
+    // itself, or an operator dropped the letter.
     if (letter !== null && outbox === null && letters.get(letter) === null)
       return this.#acknowledgeWhenDurable(input, null, null, false, batch);
     const earlier = lookup?.earlier(now) ?? null;
@@ -170,6 +174,7 @@ export class Intake {
     const timeRefusal = outbox === null ? outOfTime(envelope, now) : null;
     if (timeRefusal !== null) return this.#refuse(input, timeRefusal, now, batch);
     if (contract.kind === 'intent' && isPerson(envelope.source)) {
+      // Operators' commands are watched for signs of a stolen credential. The machines (`from`, `home`) are not known here.
       this.#options.observe?.({ kind: 'command', by: envelope.source, name: envelope.type, from: null, home: null });
       // A freeze refuses new work from operators. Messages of agents and control messages pass.
       const frozen = envelope.priority === 0 || room === host.HOST_ACTOR ? null : admission.frozen();
@@ -210,7 +215,7 @@ export class Intake {
   /** Makes a dead letter of a message, with its original bytes. */
   bury({ envelope, outbox, letter, received }: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     const kind = outbox !== null || letter?.startsWith('own/') === true ? 'own' : 'in';
-    // A retry has changed the time, so the letter keeps the bytes that the sender signed.
+    // For a retry, keep the existing letter's bytes. The retried envelope has a new time, so it no longer matches the signature.
     const bytes = (letter === null ? null : this.#parts.letters.get(letter)?.bytes) ?? JSON.stringify(received);
     this.#addLetter(kind, envelope, bytes, refusal, [], now, batch);
   }
@@ -270,10 +275,13 @@ export class Intake {
     return ACCEPTED;
   }
 
-  /** Acknowledges the message once the batch is durable. `hasKey`: the batch stores its idempotency key. */
+  /**
+   * Acknowledges the message once the batch is durable. `hasKey` is true if the batch stores the message's idempotency key, so
+   * that the lookup must be kept until then.
+   */
   #acknowledgeWhenDurable(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
     if (!hasKey && input.lookup !== null) this.#parts.dedupe.release(input.lookup, false);
-    const isLocal = input.outbox !== null; // a local message also continues below, so that its latency is measured
+    const isLocal = input.outbox !== null; // nobody waits for a local message, but `settled` still measures its latency
     if (!hasKey && !isLocal && input.acknowledge === null && this.#waitingPeer(input.envelope, refusal) === null) return;
     batch.after.push(new Settled(this, input, refusal, result, hasKey));
   }
@@ -301,7 +309,10 @@ export class Intake {
     if (peer !== null) this.#parts.peers.acknowledge(peer, envelope, refusal, result);
   }
 
-  /** The host that has the message in its outbox, or has to learn that the agent has moved. Null if there is none. */
+  /**
+   * The address of the host that expects an acknowledgement, or null. The sender of an ephemeral message expects none, but is
+   * still told if the agent has `moved`.
+   */
   #waitingPeer(envelope: Envelope, refusal: Refusal | null): string | null {
     const { admission, peers } = this.#parts;
     const ephemeral = admission.target(envelope.type)?.contract.durability === 'ephemeral';

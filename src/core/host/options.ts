@@ -46,8 +46,8 @@ export interface HostOptions {
    */
   readonly gate?: Gate;
   /**
-   * The shared log of halts. If it is given, an activity or a message that requires approval proceeds only if the host has read
-   * the log, no halt covers it, and the host has an unexpired lease to start effects.
+   * The shared log of halts. If it is given, activities and messages that require approval proceed only under three conditions:
+   * the host has read the log, no halt covers them, and the host has an unexpired lease to start effects.
    */
   readonly halt?: Halt;
   /**
@@ -58,8 +58,8 @@ export interface HostOptions {
   /** The halt scopes that cover this host, besides `global` and `host/<host>`. */
   readonly scopes?: readonly string[];
   /**
-   * Checks the signature and key of a message from outside, and that the message is not a replay of an earlier one. `again` is
-   * true for a retried dead letter, which has been seen before and must not be rejected as a replay.
+   * Verifies a message from outside: its signature, its key, and that it is not a replay attack. `again` is true for a retried
+   * dead letter, which has been seen before and must not be rejected as a replay.
    */
   readonly verify?: (envelope: Envelope, again: boolean) => Refusal | null;
   /**
@@ -69,7 +69,7 @@ export interface HostOptions {
   readonly hears?: (audience: string) => boolean;
   /** How many idempotency keys are cached in memory. The default and maximum is 16,384. Other keys are looked up in the store. */
   readonly idempotencyKeysMax?: number;
-  /** Unpredictable text. A new store derives from it the secret with which idempotency keys are hashed. Default: `seed`. */
+  /** Unpredictable text, from which a new store derives the secret for hashing idempotency keys. Default: `seed`. */
   readonly secret?: string;
   /** On a full disk the host rejects messages and keeps trying to reopen its store, instead of stopping. */
   readonly waitsForSpace?: boolean;
@@ -99,8 +99,8 @@ export interface HostOptions {
 }
 
 /**
- * The input whose effects the store refused: a message, or the outcome or progress report of the activity `key` of the actor
- * `room`.
+ * The input whose effects the store refused. It is either a message, or an activity's outcome or progress report. In the second
+ * case, `room` is the actor and `key` identifies the activity.
  */
 export type RefusedInput = { readonly envelope: Envelope } | { readonly room: string; readonly key: string };
 
@@ -111,7 +111,8 @@ export type RefusedInput = { readonly envelope: Envelope } | { readonly room: st
 export type Acknowledge = (refusal: Refusal | null, result?: Json) => void;
 
 /**
- * Whether `Host.deliver` queued a message. A duplicate gets the `result` of the original message. If its idempotency key is in
- * the cache, the duplicate is refused here with that result. Otherwise it is queued, and later acknowledged with that result.
+ * Whether `Host.deliver` queued a message. A duplicate always gets the result of the original message, in one of two ways:
+ * - If its idempotency key is cached, it is refused at once, with `result` set.
+ * - Otherwise it is queued, and the result comes with its acknowledgement.
  */
 export type Delivered = { readonly ok: true } | { readonly ok: false; readonly refusal: Refusal; readonly result?: Json };

@@ -7,8 +7,8 @@
  *   add ──▶ durable ──▶ send ──▶ ack ──▶ deleted          final refusal, 5 redeliveries, or expiry ──▶ dead letter
  *                         ▲──wait, attempt is stored──┘
  *
- * A `Pending` is one such message. Its `order` is its ordering key, `history` lists its failed attempts, and `withheld` is the
- * refusal of a halt that prevented its last attempt.
+ * A `Pending` is one such message. Its `order` is its ordering key, and `history` lists its failed attempts. If a halt kept the
+ * last attempt from being sent, `withheld` has the refusal.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
@@ -24,8 +24,8 @@ export const REDELIVERIES_MAX = 5;
 export const PEER_PENDING_MAX = 1024;
 export const PEER_BYTES_MAX: number = 4 * 1024 * 1024;
 /**
- * Covers a commit and a round trip on a busy machine. It doubles with every redelivery, which gives a restarting peer half a
- * minute whatever the jitter.
+ * The shortest wait for an acknowledgement, enough for a commit and a round trip on a busy machine. It doubles with every
+ * redelivery, so even with zero jitter a restarting peer has half a minute.
  */
 const ACK_WAIT: Millis = 1000;
 const WAIT_BASE: Millis = 1000;
@@ -123,7 +123,7 @@ export class Outbox {
     return [...this.#pending.values()].filter((pending) => this.#isHead(pending));
   }
 
-  /** How long to wait for the acknowledgement of what is sent now. */
+  /** How long to wait for an acknowledgement after sending this message now. */
   wait(pending: Pending): Millis {
     const { redeliveries } = pending;
     return ACK_WAIT * (1 << redeliveries) + fullJitter(redeliveries, WAIT_BASE, WAIT_MAX, this.#random());
@@ -162,7 +162,8 @@ export class Outbox {
     const pending = this.#pending.get(id);
     if (pending === undefined) return null;
     const { audience } = pending.envelope;
-    // Only its addressee may acknowledge a message to a host. Any host may acknowledge other audiences.
+    // A message that is addressed to a host may be acknowledged only by that host. Any other message may be acknowledged by any
+    // host.
     if (audience.startsWith('host:') && audience !== from && !audience.startsWith(`${from}/`)) return null;
     if (refusal === null || refusal.reason === 'duplicate') return this.#end(pending, null, batch);
     if (!isRetryable(refusal.reason)) return this.#end(pending, refusal, batch);
@@ -185,7 +186,7 @@ export class Outbox {
     return all.map((each) => this.#end(each, null, batch));
   }
 
-  /** Whether the actor has messages for a peer that has reached its limit. */
+  /** Whether the actor is under backpressure, because it has messages for a peer that has reached its limit. */
   holds(actor: string): boolean {
     if (this.#overfullPeers === 0) return false;
     for (const peer of this.#peers.values()) if (isOverfull(peer) && peer.byRoom.has(actor)) return true;

@@ -17,7 +17,8 @@ import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
 const REDELIVERY_TIMER_PREFIX = `${host.HOST_ACTOR}\u0000send/`;
-const ROUTED_MAX = 4096; // the most messages in `#routed`; if an evicted message is answered `moved`, it waits for its redelivery
+// The size limit of `#routed`; an evicted message cannot follow a `moved` answer until its next redelivery.
+const ROUTED_MAX = 4096;
 const LOOKUPS_MAX = 1024; // the most agents with a pending directory lookup; further messages wait for their redelivery
 const SENDERS_MAX = 1024; // the size of the cache `#senders`; enough for the actors of all peers, though not for all agents
 
@@ -35,10 +36,13 @@ export class Peers {
   readonly #acks = new HighChurnMap<string, host.Acknowledgement[]>();
   readonly #hostName: RegExp;
   readonly #hostAddress: string;
-  /** By source: the address of its host, or null. */
+  /** Caches the host address in each `source`, or null if the source is not a host. */
   readonly #senders = new Map<string, string | null>();
   readonly #routes = new Routes();
-  /** The messages that were sent to an agent's known host, with the epoch that was used. They are keyed by id, oldest first. */
+  /**
+   * The messages that were sent to an agent's host, by id and oldest first. They are kept, with the epoch that was used, so that
+   * they can be resent after a `moved` answer.
+   */
   readonly #routed = new Map<string, { readonly envelope: Envelope; readonly epoch: number }>();
   /** By agent. */
   readonly #lookups = new Map<string, DirectoryLookup>();
@@ -53,11 +57,14 @@ export class Peers {
     this.#hostName = new RegExp(`^host:${options.realm.replace(/[^\w-]/g, '\\$&')}/[0-9a-f]{12}(?=/|$)`);
   }
 
-  /** The host that keeps this message until it is acknowledged, or null if the sender is local or uses a callback. */
+  /**
+   * The address of the host that waits for this message's acknowledgement. Null if the sender is an actor of this host, or is not
+   * a host at all.
+   */
   sender({ source, place }: Envelope): string | null {
     const peer = this.#senderHost(source);
-    // If this host sent the message itself but `place` is set, the message came over the bus because its agent has moved here, so
-    // it still needs an acknowledgement.
+    // Exception: this host's own message has a `place` if it went through the outbox to an agent that has since moved here. The
+    // outbox still waits for its acknowledgement.
     return peer === this.#hostAddress && place === null ? null : peer;
   }
 

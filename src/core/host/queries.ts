@@ -1,6 +1,6 @@
 /**
- * The queries and record reads that a host has not answered yet. An answer waits until the state behind it is durable. If the
- * host reloads its actors in the meantime, the query is asked again.
+ * The queries and record reads that a host has not answered yet. An answer is held back until the state that it reflects is
+ * durable. If the host reloads its actors in the meantime, the query is asked again.
  */
 import { host as own } from '../contracts/index.ts';
 import { assert, ClosedError } from '../kernel/index.ts';
@@ -16,7 +16,7 @@ export interface Query {
   readonly asked: unknown;
   /** Set if the store answers instead of the actor. */
   readonly read: StoreQuery | null;
-  /** Set while it waits for the store, which does not answer after it is closed. */
+  /** Set while the query waits for the store. A closed store never answers, so `failReads` must fail such queries. */
   isReading?: true;
   readonly done: (answer: unknown) => void;
   readonly failed: (error: unknown) => void;
@@ -70,8 +70,8 @@ export class Queries {
     try {
       assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
       if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
-      // A query without an actor (`slot`) is for the host itself. Its question `handled` lists an agent's idempotency keys, which
-      // are read from the store.
+      // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the question
+      // `handled`, which reads an agent's idempotency keys from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
       else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);

@@ -34,7 +34,10 @@ export interface ReplayOptions {
 }
 
 export interface Divergence {
-  /** The index of the differing ledger entry, or else of the first entry of the differing commit. */
+  /**
+   * The ledger index at which the replay diverged. If the difference is not in a ledger entry, it is the index of the commit's
+   * first entry.
+   */
   readonly entry: number;
   readonly commit: number;
   /** What was being compared, such as `record work/task/3`. */
@@ -81,12 +84,13 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
   for (const commit of commits) {
     const written = ledger.get(commit.sequence) ?? [];
     entry = written[0]?.header.index ?? entry;
-    // Such a commit was written by the host itself, or has the initial records of a forked history.
+    // A commit without inputs has nothing to replay. The host wrote it itself, or it has the initial records of a forked history.
     if (commit.inputs.length === 0) continue;
     const batch = new Batch();
     const found = feedAll(commit, slots, { host, incarnation, records }, batch) ?? compareWrites(commit, batch);
     if (found !== null) return diverged({ entry, commit: commit.sequence, ...found });
-    // Compare only the ledger entries that actors wrote, which have ids that the actors generated. The host wrote the others.
+    // Compare only the ledger entries that actors wrote, and not the host's own. They are recognized by their ids, which the
+    // journal lists for each input.
     const generatedIds = new Set(commit.inputs.flatMap(({ ids }) => ids as readonly string[]));
     const actorEntries = written.filter(({ header }) => generatedIds.has(header.id));
     const differing = compareEntries(actorEntries, batch, entry);
@@ -197,8 +201,10 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
 }
 
 /**
- * Compares the durable messages that the actors sent with the stored ones, except those that the host retried. For a `gated`
- * message, only the type and sender are compared, and it may be missing, because the policy gate may have changed or denied it.
+ * Compares the durable messages that the actors sent in the replay with those that the commit stored. There are three exceptions:
+ * - A stored message with a `history` is the host's retry of a dead letter, and is ignored.
+ * - The policy gate may have changed or denied a `gated` message. Only its type and sender are compared, and it may be missing.
+ * - A message that the same batch revoked may be missing.
  */
 function compareMessages(commit: JournaledCommit, batch: Batch): Difference | null {
   const stored = commit.writes.flatMap(({ room, table, value }): { readonly what: string; readonly text: string }[] => {

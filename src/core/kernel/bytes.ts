@@ -66,6 +66,7 @@ export function hexInto(text: string, into: Uint8Array, at: number): boolean {
     invalid |= byte; // an invalid digit is -1, which sets the sign bit
     codes |= high | low;
   }
+  // `codes` combines all character codes, so it is below 128 only if the text is ASCII.
   return text.length % 2 === 0 && invalid >= 0 && codes < 128;
 }
 

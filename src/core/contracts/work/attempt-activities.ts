@@ -20,7 +20,7 @@ export interface Over {
   readonly what: keyof Allowance | 'wallTime';
   readonly used: number;
   readonly max: number;
-  /** Set if the limit was the attempt's reserved share of the budget, which was below the usual limit for an attempt. */
+  /** Set if `max` is not a configured limit, but the attempt's share of the remaining budget. */
   readonly share?: true;
 }
 
@@ -33,8 +33,8 @@ export interface WorkspacePayload {
   readonly repository: string;
   readonly task: string;
   /**
-   * For a follow-up task: the earlier task whose directory is reused, because agent programs find their conversations by
-   * directory.
+   * For a follow-up task, the id of the task that it continues. That task's directory is reused, because agent programs look up
+   * their conversations by directory.
    */
   readonly follows?: string;
   readonly fence: number;
@@ -73,13 +73,16 @@ export interface AgentPayload {
   /** The questions and replies so far, as text for the agent. */
   readonly conversation?: string;
   /**
-   * Set if the agent is the reviewer of the attempt `fence` rather than its author. The reviewer's transcript is stored
-   * separately.
+   * Set if this agent reviews the change of the attempt that `fence` identifies. The reviewer's transcript is stored separately
+   * from the author's.
    */
   readonly role?: 'reviewer';
   /** Set if the task depends on other tasks. */
   readonly dependencies?: Dependencies;
-  /** Set for an agent of the kind `model`: the commit that the run began with, and the commit in the attempt's workspace. */
+  /**
+   * Set if the agent calls a model directly (kind `model`). `run` is the commit that the run began with, and `attempt` is the
+   * commit in the workspace.
+   */
   readonly commits?: { readonly run: string; readonly attempt: string };
 }
 
@@ -126,8 +129,8 @@ export interface AgentResult {
   /** Changes to the user's repository (refs, config, hooks, stash) that were detected while the agent ran without a sandbox. */
   readonly touched: readonly string[];
   /**
-   * `machine` is the remote machine that the agent ran on. `violations` lists the problems in the agent's files that only that
-   * machine could detect.
+   * Both are set only for an agent on a remote machine. `machine` is its name, and `violations` lists problems in the agent's
+   * files that can be detected only there.
    */
   readonly machine?: string;
   readonly violations?: readonly Violation[];
@@ -168,7 +171,10 @@ export interface FileChange {
  * if the workspace is gone because the run was forked or the cache was cleared.
  */
 export interface TakePayload {
-  /** Normally, a file that the task's claims list by name may be changed without review. True disables that waiver. */
+  /**
+   * True if claims exempt no file from review. Normally, a file that the task's claims list by name may be changed without
+   * review.
+   */
   readonly waivesNothing?: boolean;
   readonly run: string;
   readonly repository: string;
@@ -178,7 +184,7 @@ export interface TakePayload {
   readonly base: string;
   /** The task's specification, whose claims and checks are used to screen the change. */
   readonly spec: TaskSpec;
-  /** The run's checks: a change to a file that one of them names or is configured by needs review. */
+  /** The run's checks. A change needs review if it touches a file that a check's command names, or a check's configuration. */
   readonly checks?: readonly CheckSpec[];
   /** The commands of the checks of tasks that have already landed. Later changes must pass these checks too. */
   readonly guards?: readonly string[];
@@ -200,8 +206,8 @@ export interface TakeResult {
   /** Violations found in the diff itself: suppressions, skipped tests, conflict markers and excessive size. */
   readonly violations: readonly Violation[];
   /**
-   * Reasons for review that follow from the diff alone. Reasons that concern a file which the task claims by name are already
-   * removed. Those that the user's `allow:` setting permits are still included.
+   * The reasons for review that screening found in the diff. Files that the task claims by name are already exempted, but the
+   * user's `allow:` setting has not been applied yet.
    */
   readonly review?: readonly ReviewReason[];
   /** New dependencies and network calls. */
@@ -243,9 +249,8 @@ export interface VetPayload {
   readonly regenerates?: boolean;
 }
 export interface VetResult {
-  /** The diagnostics, findings and tests that the change fixes, sorted. At most 500. */
+  /** The diagnostics, findings and failing tests that the change fixes, sorted. At most 500, and `more` counts the rest. */
   readonly closed: readonly string[];
-  /** The number of further fixed items. */
   readonly more: number;
   readonly violations: readonly Violation[];
   /** The feedback for the agent's next attempt. At most 16 KiB. */

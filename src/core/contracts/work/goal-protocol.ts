@@ -58,7 +58,7 @@ export interface ProbeResult {
   /** At most 500; `more` counts the rest. */
   readonly findings: readonly Finding[];
   readonly more: number;
-  /** At most 500, in scheduling order. Each task's `needs` has the ids of the tasks that it depends on. */
+  /** At most 500, in scheduling order. */
   readonly tasks: readonly TaskSpec[];
   /** At most 100. */
   readonly measures: readonly Measure[];

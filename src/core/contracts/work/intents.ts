@@ -24,13 +24,13 @@ const Reply = Type.Object(
     /** May be empty if there is an edit. */
     text: Type.String({ maxLength: REPLY_CHARS_MAX }),
     /**
-     * The person's own version of the change: its commit (`change`), that commit's parent (`base`), and the value of the task's
-     * activity counter (`TaskRecord.step`) when the edit was made.
+     * Set if the person edited the task's change by hand. `change` is the edited commit, and `base` is its parent. `step` is the
+     * value of `TaskRecord.step` at that time, which shows whether the task has moved on since.
      */
     edit: Type.Optional(Type.Object({ change: Sha, base: Sha, step: Count }, closed)),
     /**
-     * Set if the reply is a request to merge rather than a message. `commit` is merged once the task has landed. `replaces` is
-     * the commit of an earlier, abandoned merge request, which `commit` includes.
+     * Set if the reply carries no message, and instead asks to merge `commit` once the task has landed. `replaces` is the commit
+     * of an earlier merge that was abandoned, and that `commit` includes.
      */
     merge: Type.Optional(Type.Object({ commit: Sha, replaces: Type.Optional(Sha) }, closed)),
   },
@@ -47,9 +47,11 @@ const Resume = Type.Object(
     policy: Type.Optional(Policy),
     /** The tree of the run's tip. Needed for a run from an older version, whose records do not have it. */
     tipTree: Type.Optional(Sha),
-    // The agents' current reputations from other runs.
+    // The agents' current reputations, computed from other runs.
     standings: Type.Optional(Standings),
-    /** Set if the session is started only to handle this reply. Other abandoned tasks are then not retried. */
+    /**
+     * Set if the session is started only to handle this reply. Unlike a normal resume, it does not retry the other `open` tasks.
+     */
     reply: Type.Optional(Reply),
   },
   closed,
@@ -111,9 +113,12 @@ const Review = Type.Object(
     /** For a rejection, the feedback for the next attempt. */
     comment: Type.String({ maxLength: 8000 }),
     by: Name,
-    /** True if the sender reopened the run for this decision, and keeps it open until the change has landed. */
+    /**
+     * True if the run had ended, and the sender started its host again for this decision. The sender keeps it running until the
+     * change has landed.
+     */
     reopen: Type.Boolean(),
-    /** With `reopen`: the policy in force. */
+    /** Only with `reopen`: the policy set that is now active. */
     policy: Type.Optional(Policy),
   },
   closed,
@@ -150,7 +155,10 @@ const Delivery = Type.Object(
   closed,
 );
 export type Delivery = Static<typeof Delivery>;
-/** Reports that a person has delivered the run's commits to a branch of the repository. The run only records this. */
+/**
+ * Reports that a person has moved the run's commits onto one of their own branches, which went from the commit `from` to `to`.
+ * The run only records this.
+ */
 export const DeliveryIntent: Contract<Delivery> = builtInContract('work.intent.delivery.v1', Delivery);
 
 const OutwardAction = Type.Union([

@@ -29,8 +29,8 @@ export interface BaselinePayload {
   /** The command that regenerates derived files. It is tried on this tree, and reported as unusable if it fails. */
   readonly regenerate?: Regenerate;
   /**
-   * Set for an attempt of a task that merges another commit. `merge.commit` is merged into the payload's `commit`, and the checks
-   * run on `merge.commit` instead of the base tree.
+   * Set if the baseline is for a task that merges another commit, instead of for the run. The activity then merges `merge.commit`
+   * into the payload's `commit`, and runs the checks on `merge.commit`.
    */
   readonly merge?: { readonly commit: string; readonly task: string; readonly fence: number };
 }
@@ -69,7 +69,10 @@ export interface ComposePayload {
   readonly change: string;
   readonly base: string;
   readonly onto: string;
-  /** For a merge task, the second parent of the new commit. `base` is then the commit into which that parent was merged. */
+  /**
+   * Only for a task that merges another commit: that commit, which becomes the second parent of the new one. `base` is then the
+   * result of git's automatic merge.
+   */
   readonly merge?: string;
   readonly message: string;
   /** Seconds since the epoch, for author and committer. */
@@ -85,7 +88,7 @@ export interface OutputScreening {
   readonly checks: readonly CheckSpec[];
   /** Command lines of the task's own checks and of those of earlier tasks. */
   readonly commands: readonly string[];
-  /** The task's claims, if a file that they list by name may be changed without review. */
+  /** The task's claims. A file that they list by name may be changed without review. Empty if the task has no such exemption. */
   readonly claims: readonly string[];
   readonly hold: NonNullable<RunSpec['hold']>;
 }
@@ -110,8 +113,9 @@ export interface Regeneration {
 export type ComposeResult =
   | { readonly ok: true; readonly commit: string; readonly tree: string; readonly regeneration?: Regeneration }
   /**
-   * `conflicts` lists the conflicting paths. An empty list means that nothing remains of the change: either `onto` already
-   * contains the change, or `regenerate` has reverted it, in which case `undone` is true.
+   * The change could not be applied. If `conflicts` lists no path, nothing remains of the change, for one of two reasons:
+   * - `onto` already contains it.
+   * - `regenerate` has reverted it. `undone` is then true.
    */
   | { readonly ok: false; readonly conflicts: readonly string[]; readonly undone?: boolean };
 
@@ -129,7 +133,7 @@ export interface CheckPayload {
   readonly tree: string;
   readonly checks: readonly CheckSpec[];
   readonly taskChecks: readonly string[];
-  /** Names of checks that must be better than at the baseline. */
+  /** The names of the checks that the batch is meant to repair. Each must have a better result than at the baseline. */
   readonly mends: readonly string[];
   readonly setup: string | null;
   readonly baseline: BlobRef;
@@ -138,7 +142,10 @@ export interface CheckPayload {
   readonly sandbox: RunSpec['sandbox'];
   /** The checks of tasks that have already landed. Each must still pass. */
   readonly guards?: readonly { readonly task: string; readonly command: string }[];
-  /** Set when `commit` adds exactly one change to the tree that `baseline` describes. */
+  /**
+   * Set if the batch is a single change, applied directly on the tree that `baseline` describes. Only then can test results be
+   * attributed to that change.
+   */
   readonly single?: {
     /** The parent of `commit`. */
     readonly parent: string;
@@ -160,16 +167,19 @@ export interface CheckResult {
   /** The feedback for the agent's next attempt. At most 16 KiB. */
   readonly failure: string;
   /**
-   * Reasons for review that the checks found. Reasons that concern a file which the task claims by name are already removed.
-   * Those that the user's `allow:` setting permits are still included.
+   * The reasons for review that the checks found. Files that the task claims by name are already exempted, but the user's
+   * `allow:` setting has not been applied yet.
    */
   readonly review?: readonly ReviewReason[];
   /** The explanation, if the checks could not run because changed dependencies could not be installed offline. */
   readonly untested?: string;
-  /** Tests or task checks that run and fail without the change, and pass with it; at most 10. Only with `single`. */
+  /**
+   * The evidence that the change works: tests or task checks that fail without it and pass with it. At most 10, and only if the
+   * payload has `single`.
+   */
   readonly verifiedBy?: readonly string[];
   /**
-   * Set if `verifiedBy` is empty: the tests that the change adds, and the tests that could not be loaded without the change. At
+   * Weaker evidence, set if `verifiedBy` is empty: tests that the change adds, and tests that could not be loaded without it. At
    * most 10.
    */
   readonly newTests?: readonly string[];
@@ -197,9 +207,10 @@ export interface LandPayload {
   readonly expected: string;
   readonly commit: string;
   /**
-   * Every commit up to `commit`, oldest first, with its task. The first commit's parent has the tree of `expected`. If an entry
-   * has a `message`, a copy of its commit lands instead. The copy has that message, the same tree and dates, and the previously
-   * landed commit as its parent.
+   * The commits to land, oldest first and ending with `commit`. The first one's parent has the same tree as `expected`.
+   *
+   * An entry with a `message` is reworded: a copy with that message lands instead. The copy keeps the tree and the dates, and its
+   * parent is the commit that landed before it.
    */
   readonly chain: readonly {
     readonly task: string;
@@ -209,7 +220,10 @@ export interface LandPayload {
   }[];
 }
 export type LandResult =
-  /** `commits` has the id under which each entry of the chain landed. If it is absent, the ids are unchanged. */
+  /**
+   * `already` is true if an earlier try of this activity had moved the branch. `commits` has the id under which each entry of
+   * `chain` landed, and is absent if the ids are unchanged.
+   */
   | {
       readonly ok: true;
       readonly commit: string;
@@ -218,18 +232,18 @@ export type LandResult =
       readonly changes?: LandedChanges;
     }
   /**
-   * The branch pointed to the commit `found` instead of `expected`. An earlier try of this activity, whose outcome was lost, may
-   * have put the first commits of `chain` on the branch, and `landed` counts them.
+   * The compare-and-swap failed, because the branch pointed to `found` instead of `expected`. `landed` counts the first commits
+   * of `chain` that are on the branch anyway, from an earlier try whose outcome was lost.
    */
   | {
       readonly ok: false;
       readonly found: string | null;
       readonly landed: number;
-      /** Ids of those commits on the branch. */
+      /** The ids under which those `landed` commits are on the branch. */
       readonly commits?: readonly string[];
       readonly changes?: LandedChanges;
       /** The tree of `found`. */
       readonly tree?: string;
-      /** Tasks that had landed up to `expected` and that `found` no longer contains. */
+      /** Tasks that had landed earlier, but whose commits the branch no longer contains. */
       readonly removed?: readonly string[];
     };

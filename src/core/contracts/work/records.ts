@@ -1,11 +1,11 @@
 /**
- * The stored records of a run (one execution of a task list by coding agents), which status displays and reports read. The *tip*
- * is the head of the run's branch, and a `fence` is a fencing token that identifies an attempt. Costs are in micro-units
- * (millionths of the currency unit).
- *
- * The *reviewer* is an optional agent that compares each diff with its task. `allow:` and `hold:` are user settings that list the
- * kinds of change that land without review, and the kinds of flag that require review. A check is *unusable* if it cannot judge a
- * change, for example because it fails only inside Skein.
+ * The stored records of a run (one execution of a task list by coding agents), which status displays and reports read. Costs are
+ * in micro-units (millionths of the currency unit).
+ * - The *tip* is the head of the run's branch.
+ * - A `fence` is the fencing token that identifies an attempt.
+ * - The *reviewer* is an optional agent that compares each diff with its task.
+ * - The user's `allow:` setting lists the kinds of change that land without review, and `hold:` the flags that require review.
+ * - A check is *unusable* if it cannot judge a change, for example because it fails only inside Skein.
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
@@ -17,7 +17,7 @@ import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
-/** Readers show an unfinished run whose host has died as `interrupted`. */
+/** There is no phase for a crash. Commands show an unfinished run as `interrupted` if its host has died. */
 export type RunPhase = 'baseline' | 'working' | 'draining' | 'stopped' | 'finished';
 
 /** The latest alert for one rule and set of labels. */
@@ -134,23 +134,26 @@ export interface AttemptRecord {
   /** Why this agent was chosen. */
   readonly route?: RouteReason;
   /**
-   * The other agents whose edits the attempt started from. Recorded if the run uses `quarantine`, which holds the changes of new
-   * agents for review.
+   * If the attempt started from other agents' edits, those agents. Recorded only if the run uses `quarantine`, which holds the
+   * changes of new agents for review.
    */
   readonly coauthors?: readonly string[];
-  /** The person who made the change, if no agent ran. `agent` then names the agent whose conversation the task keeps. */
+  /** The person who made the change by hand. No agent ran, and `agent` only names the agent that the person was replying to. */
   readonly editedBy?: string;
   /** Set if git merged a commit automatically, so that no agent ran. */
   readonly automatic?: true;
   /** The remote machine that it ran on, if any. */
   readonly machine?: string;
-  /** 1 is a first attempt. 2 is the same agent again, given its diff and the error. 3 is a fresh agent, given both failures. */
+  /**
+   * The retry strategy. 1 is a first attempt. 2 is the same agent again, given its diff and the error. 3 is a fresh agent, given
+   * both failures.
+   */
   readonly tier: 1 | 2 | 3;
   readonly startedAt: number;
   readonly endedAt: number | null;
   /**
    * The less obvious outcomes:
-   * - `candidate`: vetted, and waiting for its rivals' attempts.
+   * - `candidate`: passed the quick checks, and waits for its rivals' attempts.
    * - `outscored`: a rival's change landed instead.
    * - `nothing`: the agent proposed no change.
    * - `asked`: the agent needs input.
@@ -198,7 +201,10 @@ export interface AttemptRecord {
   readonly altersChecks?: boolean;
   /** Micro-units that its most expensive review cost; not part of `cost`. */
   readonly reviewCost?: number;
-  /** Its check results, if they caused it to be held or rejected. Those of a landed change are in the task's record. */
+  /**
+   * The check results, kept here only if they caused the change to be held or rejected. For a landed change, see
+   * `TaskRecord.verdicts`.
+   */
   readonly verdicts?: readonly VerdictSummary[];
   /** A person approved exactly this change, for these reasons. */
   readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
@@ -214,7 +220,7 @@ export interface RivalRound {
   /** The agents that still have a turn, in order. The first one is running, unless the task is `ready`. */
   readonly left: readonly string[];
   /**
-   * The task's `fence` before the round's first attempt, so the round's attempts are those with a higher fence. A resumed task
+   * The value of the task's `fence` when the round began. Attempts with a higher fence belong to this round. A resumed task
    * starts a new round.
    */
   readonly since: number;
@@ -246,9 +252,9 @@ export interface LandingEntry {
   /** The attempt whose change this is. */
   readonly fence: number;
   /**
-   * The entry's progress:
+   * The entry's progress. To *compose* an entry is to apply its change on `onto`, the commit of the preceding entry or the tip.
    * - `waiting`: the preceding entry has no commit yet.
-   * - `composing`, `composed`: it is being, or has been, applied on `onto`, but that tree is unchecked.
+   * - `composing`, `composed`: the change is being, or has been, applied. The result is unchecked.
    * - `checking`, `checked`: the checks are running, or have run, on it together with all earlier entries.
    * - `conflicted`: it does not apply on `onto`.
    * - `landing`: the branch is being moved to it or to a later entry.
@@ -268,8 +274,8 @@ export interface LandingEntry {
    */
   readonly against?: string;
   /**
-   * True if the entry was checked while the changes before it had not landed, and so could not install their dependencies from
-   * the network. If that left the entry untested, it is checked again once they land.
+   * True if the checks ran before the preceding entries had landed. New dependencies of those entries may not be installed from
+   * the network until they land. If that kept the checks from running, they run again after the landing.
    */
   readonly early?: boolean;
   readonly regeneration?: Regeneration;
@@ -292,8 +298,8 @@ export interface TaskMessage {
 
 export interface TaskMerge extends MergeRequest {
   /**
-   * Absent until git has merged, and cleared if the tip moves in a conflicting way. The checks are compared with `baseline`, the
-   * results of the incoming `commit`.
+   * The result of git's automatic merge. It is absent until git has merged, and is cleared if the tip moves in a conflicting way.
+   * `baseline` has the check results of the incoming `commit`, with which the merged tree is compared.
    */
   readonly prepared?: MergeStart & { readonly baseline: TipBaseline; readonly unstable: readonly string[] };
 }
@@ -328,7 +334,10 @@ export interface TaskRecord {
   /** What `commit` changed. Written once, when it lands. */
   readonly landedChange?: LandedChange;
   readonly verdicts: readonly VerdictSummary[];
-  /** The commit that `verdicts` describe: its own, or the last one of the batch that it landed with. */
+  /**
+   * The commit on which `verdicts` were obtained. If several tasks were checked and landed together, it is the last of their
+   * commits.
+   */
   readonly checkedAs?: string | null;
   /** Why the last attempt's change is held. Empty or absent unless the task is `held`. */
   readonly needsReview?: readonly ReviewReason[];
@@ -344,9 +353,7 @@ export interface TaskRecord {
   readonly flaky?: readonly string[];
   /** True if the task landed with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
-  /**
-   * True if the task has used up its attempts, and gets a final attempt by the agent that the run's routing names as `senior`.
-   */
+  /** True if the task has used up its attempts, and gets a final one by the `senior` agent of the run's routing settings. */
   readonly escalated?: boolean;
   /**
    * The person who added the task while the run was live. The claims of such a task restrict what it may change, but do not
@@ -361,7 +368,7 @@ export interface TaskRecord {
   readonly edit?: { readonly change: string; readonly base: string; readonly by: string } | null;
   /** For a follow-up task, created by a reply to a landed task: the first task of that conversation. */
   readonly follows?: string;
-  /** For a follow-up task whose commit has another commit as its second parent. */
+  /** Set for a follow-up task that merges another commit into the run's branch. */
   readonly merge?: TaskMerge;
   /** Pending merges, each of which becomes a follow-up task once this task has landed. */
   readonly merges?: readonly MergeRequest[];
@@ -369,6 +376,6 @@ export interface TaskRecord {
   readonly cancelledBy?: string;
   /** The usage that its running agent or reviewer has reported so far. */
   readonly metered?: AgentUsage | null;
-  /** The reviewer has yet to finish with the last attempt's change; `budget` is reserved for it while it runs. */
+  /** Set until the reviewer has finished with the last attempt's change. `budget` is reserved for the reviewer while it runs. */
   readonly reviewer?: { readonly budget: number | null } | null;
 }

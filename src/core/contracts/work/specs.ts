@@ -32,25 +32,29 @@ export const TaskSpec = Type.Object(
     checks: Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 32 }),
     /** The name of the agent that must do it, or null to let the run's routing choose. */
     agent: Type.Union([Name, Type.Null()]),
+    // The expected duration in ms, or 0 if none was given.
     estimate: Count,
     /** True if a person requested it. Such tasks determine the run's exit code. */
     given: Type.Boolean(),
     /** The goal that found it, such as `types`, or null if a person wrote it. */
     goal: Type.Union([Name, Type.Null()]),
     /**
-     * Agents that each try the task from the same base commit. The best candidate is queued first. If the list is empty, `agent`
-     * or the run's routing chooses the agent.
+     * The agents that compete on the task, each from the same base commit. The best of their changes is queued for landing first.
+     * If the list is empty, the task has a single agent.
      */
     rivals: Type.Array(Name, { maxItems: 16 }),
-    /** The command line of a program that reports what a change fixes and why it must be rejected. Empty for none. */
+    /**
+     * The command line of the task's judge, a program that reports what a change fixes and any reasons to reject it. Empty for
+     * none.
+     */
     judge: Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
-    /** A check that must have fewer failing tests or findings after the change, or null. */
+    /** The check that the task must repair, or null. That check must have fewer failing tests or findings after the change. */
     mends: Type.Union([Name, Type.Null()]),
-    /** JSON text for the agents and the judge of its goal, or '' for none. */
+    /** Data that the goal passes to the task's agents and judge, as JSON text, or '' for none. */
     input: Type.String({ maxLength: 16_384 }),
     /** Kinds of change that land without review for this task, in addition to those of the run. */
     allow: Type.Optional(Allow),
-    /** The capabilities that the task requires. Only an agent whose `card` lists all of them works on the task. */
+    /** The capabilities that the task requires. Only an agent that declares all of them (`AgentSpec.card`) works on the task. */
     capabilities: Type.Optional(Type.Array(Capability, { maxItems: CAPABILITIES_MAX })),
     /** True if the task is on the critical path of the run's plan. */
     critical: Type.Optional(Type.Boolean()),
@@ -97,8 +101,8 @@ const ModelPrice = Type.Object(
 );
 
 /**
- * An agent preset with the user's choices filled in. In `argv`, each of `{task}`, `{files}`, `{failure}` and `{workspace}` is
- * substituted as a single argument.
+ * How to run one agent: a preset or a command, with the user's choices filled in. In `argv`, each of `{task}`, `{files}`,
+ * `{failure}` and `{workspace}` is substituted as a single argument.
  */
 export const AgentSpec = Type.Object(
   {
@@ -137,7 +141,8 @@ export const AgentSpec = Type.Object(
     attemptPrice: Type.Union([Count, Type.Null()]),
     network: Type.Boolean(),
     /**
-     * The name of a goal. The agent then works only on that goal's tasks that list the agent in `rivals`. Null allows any task.
+     * Restricts the agent to the goal with this name. It then works only on those tasks of the goal that list it in `rivals`.
+     * Null allows any task.
      */
     only: Type.Union([Name, Type.Null()]),
     /** Halt scopes that stop this agent, in addition to `agent/<name>`. */
@@ -149,7 +154,8 @@ export const AgentSpec = Type.Object(
     /** Its declared capabilities. Default: none. */
     card: Type.Optional(AgentCard),
     /**
-     * A hash of the agent's command or model as the user gave it. Reputation is tracked for each pair of `name` and `definition`.
+     * A hash of the agent's command or model as the user gave it. Reputation is tracked for each pair of `name` and `definition`,
+     * so a redefined agent does not inherit it.
      */
     definition: Type.Optional(Type.String({ pattern: '^[0-9a-f]{16}$' })),
     /**
@@ -176,8 +182,8 @@ export const CheckSpec = Type.Object(
     /** Where it was found, such as `package.json scripts.lint` or `skein.yaml checks`. */
     source: Type.String({ maxLength: 1024 }),
     /**
-     * Set for a check that Skein detected somewhere other than in the project's usual scripts. If such a check cannot work on
-     * this machine, it is skipped and the run continues.
+     * Set if Skein detected the check somewhere other than in the project's usual scripts. Such a check is skipped if it cannot
+     * work on this machine, and the run continues.
      */
     optional: Type.Optional(Type.Boolean()),
     /** Glob of the JUnit XML reports that the check writes, relative to `directory`. */
@@ -208,8 +214,8 @@ export const ProbeSpec = Type.Object(
     /** True if it is only safe in a full sandbox. Otherwise it is skipped with a notice. */
     sandboxed: Type.Boolean(),
     /**
-     * True if its result may be cached: it depends only on the tree, the checks and the installed packages, and the probe leaves
-     * no files for others.
+     * True if the probe's result may be cached. That requires that the result depends only on the tree, the checks and the
+     * installed packages, and that the probe leaves no files for agents or judges.
      */
     keeps: Type.Boolean(),
   },
@@ -235,7 +241,7 @@ const AgentAllowance = Type.Object(
   {
     name: Name,
     atOnce: Type.Optional(Type.Integer({ minimum: 1, maximum: 1024 })),
-    /** In ms from the start of a session. */
+    /** The agent's time limit, in ms from the start of a session. */
     wallTime: Type.Optional(Count),
     ...allowance,
   },
@@ -247,8 +253,8 @@ export const Limits = Type.Object(
   {
     agentsMax: Type.Integer({ minimum: 1, maximum: 1024 }),
     /**
-     * True if `agentsMax`, the most agents that run at once, is the default value. Concurrent runs on this machine then share
-     * that limit.
+     * True if the user did not set `agentsMax`, the most agents that run at once. Concurrent runs on this machine then share the
+     * default limit.
      */
     agentsShared: Type.Optional(Type.Boolean()),
     /** Additional agents on other machines, in this session. */
@@ -336,17 +342,17 @@ export const RunSpec = Type.Object(
     allow: Type.Optional(Allow),
     /** Kinds of flag that hold a change for review. */
     hold: Type.Optional(Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), { maxItems: 32 })),
-    /** An agent's changes are held for review until this many of them have landed, in any run. */
+    /** Holds all changes of a new agent for review, until this many of its changes have landed over all runs. */
     quarantine: Type.Optional(Count),
     regenerate: Type.Optional(Regenerate),
     /** An agent that compares each diff with its task. Its only power is to hold a change for review by a person. */
     reviewer: Type.Optional(AgentSpec),
-    /** If absent, the agents take turns and no reasons are recorded. */
+    /** The rules for choosing an agent. If absent, the agents take turns, and the reasons for a choice are not recorded. */
     routing: Type.Optional(Routing),
     access: Type.Optional(Access),
     /** The branch that was checked out when the run started, without `refs/heads/`. Absent for a detached HEAD. */
     baseBranch: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
-    /** The working directory of user-written tasks that name none, and of tasks that are added later. */
+    /** The default for `TaskSpec.directory`. It applies to tasks that a person wrote, and to tasks that are added later. */
     directory: Type.Optional(Directory),
     /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
