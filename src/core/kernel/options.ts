@@ -86,7 +86,10 @@ export const is: Rules = {
   shape,
 };
 
-/** The closest known word within an edit distance of a third of `word`'s length, or null. */
+/**
+ * Finds a "did you mean" suggestion: the closest known word, within an edit distance of a third of `word`'s length. A known word
+ * that starts with `word` also counts as close. Returns null if there is none.
+ */
 export function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(1, Math.floor(word.length / 3)) + 1;

@@ -37,7 +37,10 @@ export interface Activity<P = unknown> {
   readonly deadline: Millis | null;
   /** Additional halt scopes, such as `agent/a17` or `venue/x`. At most 16. */
   readonly scopes?: readonly string[];
-  /** Set if the activity only winds work down. It may then start under a halt of the level `REDUCING`, which drains a scope. */
+  /**
+   * Set if the activity only winds work down, such as by closing a trading position. It may then start under a halt of the level
+   * `REDUCING`, which refuses other work.
+   */
   readonly reduces?: true;
   /** The message that the activity is for. Default: the message being handled. */
   readonly causation?: Id | null;
@@ -84,7 +87,9 @@ export interface Context {
   readonly host: string;
   /** Increases each time the host starts. */
   readonly incarnation: number;
-  /** The id of the message, or of the message that led to this timer or outcome; null if there is none. */
+  /**
+   * The id of the message being handled. For a timer or an outcome, the id of the message that led to it. Null if there is none.
+   */
   readonly causation: Id | null;
 }
 
@@ -167,7 +172,7 @@ export interface Effects {
    * envelope as given here.
    */
   bury(envelope: Envelope, refusal: Refusal, tries: readonly FailedAttempt[], diagnosis?: Diagnosis): void;
-  /** @internal Removes a dead letter whose message this actor has taken up again. */
+  /** @internal Removes a dead letter whose message this actor has resumed by itself. */
   settleLetter?(key: string): void;
   /** Records a metric. */
   measure(name: string, value: number): void;

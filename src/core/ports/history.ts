@@ -1,7 +1,8 @@
 /**
- * Reads a host's ledger and journal from outside the host, by key or in pages, so that no caller needs memory for all of it. This
- * port only plans a pruning. The store carries the plan out when it is committed as a ledger entry of kind `erasure`. A message
- * is *open* until its handling has finished, and the history of an open message is never pruned.
+ * Reads a host's ledger and journal from outside the host, by key or in pages, so that no caller needs memory for all of it.
+ *
+ * This port can also plan a pruning, but does not carry it out. The store does that, when the plan is committed as a ledger entry
+ * of kind `erasure`. A message is *open* until its handling has finished, and the history of an open message is never pruned.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { JournaledCommit, JournalInput } from './journal.ts';
@@ -13,7 +14,10 @@ export type HistoryDone<T> = (error: StoreError | null, value: T | null) => void
 export interface PlacedInput extends JournalInput {
   readonly incarnation: number;
   readonly commit: number;
-  /** For a local input (an activity's report to its actor), which has no id: its position among the inputs of the commit. */
+  /**
+   * Set only for an activity's report to its actor (a `local` input). Such an input has no id, so its position among the commit's
+   * inputs identifies it.
+   */
   readonly place?: number;
 }
 
@@ -76,8 +80,8 @@ export interface History {
 }
 
 /**
- * Returns the requests in a journaled input that running handlers made to their flow, such as storing a step's result. The `key`
- * of each request is `<agent>/<message id>`. Older journals have these requests in a message instead of a local input.
+ * Extracts from a journaled input what running handlers asked of their flow, such as storing a step's result. The `key` of each
+ * request is `<agent>/<message id>`. The requests are in a `local` input, or in a message if an older version wrote the journal.
  */
 export function handlerRequests(input: JournalInput['input']): readonly Readonly<Record<string, unknown>>[] {
   const isReport = input.kind === 'message' && input.envelope.type === 'flow.intent.report.v1';

@@ -103,7 +103,7 @@ export interface LedgerEntry {
   /** Null if the body was erased. */
   readonly body: Uint8Array | null;
   readonly leaf: Uint8Array;
-  /** The inner nodes of the Merkle log that this entry completes, from level 1 up, 32 bytes each. */
+  /** The hashes of the Merkle tree's inner nodes whose subtrees end with this entry, lowest first, 32 bytes each. */
   readonly nodes: Uint8Array;
 }
 

@@ -1,8 +1,10 @@
 /**
  * Exports a contract registry as an AsyncAPI 3.1 document (https://www.asyncapi.com/docs/reference/specification/v3.1.0). The
- * output is deterministic: it is sorted by name and has no timestamps or machine details. Each contract's topic (the address on
- * which its messages are published) becomes a channel. Its parameters are the realm and the *bucket*, one of the numbered parts
- * into which a topic is split. Options that AsyncAPI cannot express go under `x-skein`.
+ * output is deterministic: it is sorted by name and has no timestamps or machine details.
+ *
+ * Each contract's topic (the address on which its messages are published) becomes a channel. A channel has two parameters: the
+ * realm, and the *bucket*, which is one of the numbered parts of a topic. Options that AsyncAPI cannot express go under
+ * `x-skein`.
  */
 import { assert } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';

@@ -26,7 +26,10 @@ import type { Refusal } from './refusal.ts';
 
 const HEAD_BYTES = 36;
 export const CERTIFICATE_BYTES_MAX: number = HEAD_BYTES + 255 + 255 + SIGNATURE_BYTES;
-/** Renewal costs only one local signature, and a day limits how long a compromised host can act for the agent. */
+/**
+ * A day limits how long a compromised host can act for the agent. Renewing that often is cheap, because it takes one local
+ * signature.
+ */
 export const CERTIFICATE_LIFE_MAX: Millis = 24 * 60 * 60 * 1000;
 
 const KINDS: readonly ContractKind[] = ['intent', 'event', 'state', 'audit', 'dlq'];
@@ -119,8 +122,9 @@ export function checkDelegation(
 }
 
 /**
- * Whether a message needs the agent's own signature despite a certificate. This applies to intents that require the policy gate's
- * approval (`gated`), and to contracts with `signing: 'each'`, such as halts, resumes, policies, membership and peer negotiation.
+ * Whether the agent must sign a message itself, even if its host has a certificate. There are two cases:
+ * - The contract has `signing: 'each'`, as for halts, resumes, policies, membership and negotiation between shards.
+ * - The message is an intent that requires the policy gate's approval (`gated`).
  */
 export function needsOwnSignature(contract: Pick<Contract, 'kind' | 'risk' | 'signing'>): boolean {
   return contract.signing === 'each' || (contract.kind === 'intent' && contract.risk === 'gated');

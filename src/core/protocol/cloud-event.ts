@@ -3,9 +3,9 @@
  * lossless in both directions. Anything that an envelope cannot represent, such as an unknown attribute or binary data, is
  * rejected instead of dropped.
  *
- * A *foreign* event is one whose id or time an envelope cannot hold directly: the id is not 32 hexadecimal digits, or the time is
- * missing or more precise than a millisecond. `foreign-event.ts` encodes these facts in the envelope's id and idempotency key, so
- * the event gets its own id and time back when it is written again.
+ * An event is *foreign* if an envelope cannot hold its id or time directly: the id is not 32 hexadecimal digits, or the time is
+ * missing or more precise than a millisecond. `foreign-event.ts` packs the original id and the details of the time into the
+ * envelope's id and idempotency key. Writing that envelope restores the original event.
  *
  * `id`, `source`, `type`, `time`, `subject`, `dataschema` and `data` are standard attributes, and `traceparent` and `sequence`
  * are documented extensions. The rest are Skein's extensions, with lower-case names as the specification requires. CloudEvents
@@ -123,7 +123,7 @@ function findUnrepresentable(envelope: Envelope): string | null {
   if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing))
     return 'its priority or routing is invalid';
   if (coordination !== null && !isValidCoordination(coordination)) return 'its coordination attributes are invalid';
-  // Check the data with the binary encoder, which rejects any value that JSON.stringify would drop or change.
+  // `JSON.stringify` silently drops or changes some values. Skein's binary encoder rejects those, so a trial encoding finds them.
   const probe = new Writer();
   if (!ANY_SHAPE.write(envelope.data, probe) || probe.flushText() < 0) return probe.explain();
   return null;
@@ -250,8 +250,8 @@ class AttributeReader {
   }
 
   /**
-   * Describes the first attribute of the event that no method has read. An envelope has no field for such an attribute. Returns
-   * null if all were read.
+   * Describes the first attribute that was never read, or returns null. Such an attribute has no field in an envelope, and would
+   * be lost.
    */
   findUnreadAttribute(): string | null {
     const name = Object.keys(this.#event).find((each) => !this.#readNames.has(each));

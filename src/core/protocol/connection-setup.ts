@@ -60,7 +60,7 @@ export interface ConnectionSetupOptions {
 export interface EstablishedConnection {
   readonly session: Session;
   readonly table: WireTable;
-  /** How this host reads each of the peer's contracts, by type. */
+  /** For each of the peer's contracts, by type: whether this host has the same version, another minor version, or none. */
   readonly understood: ReadonlyMap<string, ContractMatch>;
   /** The id of the local key that authenticated the session. */
   readonly ownKeyId: Uint8Array;

@@ -86,7 +86,7 @@ export class Projector {
   #projectValue(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
     if (typeof schema === 'boolean' || value === null || typeof value !== 'object' || depth > DEPTH_MAX) return value;
     let out: unknown = value;
-    // Skip references in a malformed schema, where they could form a cycle that never descends into the value.
+    // References are not followed if the schema is malformed, because they could form a cycle and recurse forever.
     if (typeof schema.$ref === 'string' && this.#bundle.malformed === null) {
       const target = this.#bundle.defs[schema.$ref.slice('#/$defs/'.length)];
       if (target !== undefined) out = this.#projectValue(target, out, path, depth);
@@ -191,16 +191,16 @@ const DROP_SENSITIVE_KEYWORDS = [
 const STRUCTURE_KEYWORDS = ['properties', 'additionalProperties', 'patternProperties', 'required', 'items', 'prefixItems'];
 
 /**
- * Whether two procedures accept the same messages: projecting and then validating, and validating against the schema with its
- * closed objects opened. If they do, the compatibility checker (`evolution.ts`) can reason about the opened schema. Otherwise the
- * checker must use the original schema, and accepts fewer changes. Every built-in contract is projectable.
+ * Whether the schema is simple enough that a projecting consumer accepts exactly the messages that the opened schema accepts. If
+ * so, the compatibility checker (`evolution.ts`) can compare opened schemas. Otherwise it must use the original schema, and
+ * accepts fewer changes. Every built-in contract is projectable.
  */
 export function isProjectable(schemaBundle: Bundle): boolean {
   const isSimple = (part: JsonSchema): boolean => {
     if (typeof part === 'boolean') return true;
     const hasUnionOrRef = part.anyOf !== undefined || part.$ref !== undefined;
     const hasStructure = STRUCTURE_KEYWORDS.some((keyword) => part[keyword] !== undefined);
-    // Projection cannot change scalars, so it cannot break their uniqueness.
+    // `uniqueItems` is harmless for an array of scalars, because projection never changes a scalar.
     const scalars =
       part.uniqueItems === true && isSchemaObject(part.items) && isScalar(part.items) && part.prefixItems === undefined;
     if (DROP_SENSITIVE_KEYWORDS.some((keyword) => part[keyword] !== undefined && !(keyword === 'uniqueItems' && scalars)))
@@ -212,6 +212,8 @@ export function isProjectable(schemaBundle: Bundle): boolean {
       (part.required as string[] | undefined)?.some((name) => !Object.hasOwn(known, name))
     )
       return false;
+    // Projection applies `$ref`, `anyOf` and the schema's own properties one after another, so a schema may use only one of the
+    // three.
     if ((hasUnionOrRef && hasStructure) || (part.anyOf !== undefined && part.$ref !== undefined)) return false;
     let fits = true;
     mapSchemas(part, (each) => ((fits &&= isSimple(each)), each));

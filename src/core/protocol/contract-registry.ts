@@ -28,7 +28,7 @@ export type ContractMatch =
   | { readonly how: 'unknown'; readonly refusal: Refusal };
 
 export type ContractNegotiation =
-  /** The result of the negotiation, keyed by the peer's wire numbers. */
+  /** `byNumber` says how to read each of the peer's contracts, by the peer's wire number. */
   | { readonly ok: true; readonly byNumber: ReadonlyMap<number, ContractMatch> }
   | { readonly ok: false; readonly refusal: Refusal };
 
@@ -96,9 +96,9 @@ export class ContractRegistry {
   }
 
   /**
-   * Compares a peer's contract list with this registry, and decides how to read each of the peer's contracts. Rejects the whole
-   * list if it is malformed, or if the same version of a contract has different hashes, because the hosts could then misread each
-   * other's messages.
+   * Compares a peer's contract list with this registry, and decides how to read each of the peer's contracts. The whole list is
+   * rejected if it is malformed. It is also rejected if the same version of a contract has different hashes, because the hosts
+   * could then misread each other's messages.
    */
   meet(peerContracts: readonly ContractIdentity[]): ContractNegotiation {
     const byNumber = new Map<number, ContractMatch>();

@@ -104,9 +104,12 @@ type FullTypeName<N extends string, Risk> = string extends N
     : `app.${Risk extends 'gated' ? 'intent' : 'event'}.${N extends `${string}.${string}` ? N : `${N}.v1`}`;
 type FieldName<T> = T extends unknown ? ([keyof T] extends [never] ? string : keyof T) : never;
 /**
- * Makes it a compile error to name a key `K` that is not a field of the schema `S`. For a valid key, `KeyProblem` is `'length'`,
- * a property that every string has. For an invalid key it is an error message, which no string has as a property. A plain
- * conditional type would also reject callers whose `S` is generic.
+ * Makes it a compile error to name a key `K` that is not a field of the schema `S`. It requires the string `K` to have a property
+ * named `KeyProblem`:
+ * - For a valid key that name is `length`, which every string has.
+ * - For an invalid key it is an error message, which the compiler then prints as the missing property.
+ *
+ * A plain conditional type would also reject callers whose `S` is generic.
  */
 type Key<S, K extends string> = K & Record<KeyProblem<S, K>, unknown>;
 type KeyProblem<S, K extends string> = S extends unknown
@@ -195,7 +198,8 @@ export function defineContract(
   checkArgument('defineContract', 'name', name, contractNameRule);
   checkOptions<ContractOptions>(name, options, OPTIONS);
   const short = SHORT_NAME.exec(name);
-  // Only a gated message of kind `intent` needs its author's own signature.
+  // A gated contract with a short name gets the kind `intent`, because only then must each message carry its author's own
+  // signature.
   const kind = options.risk === 'gated' ? 'intent' : 'event';
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, ...terms } = options;
@@ -285,8 +289,8 @@ export function isContract(value: unknown): value is Contract {
 export const aContract: OptionRule = is.rule('a contract from defineContract()', isContract);
 
 /**
- * Provides a contract's lazily computed `hash`. The getter is on a class because an own getter would put the contract object into
- * V8's slow dictionary mode, and every message reads its contract.
+ * The base object of every contract, which computes its `hash` on first use. A getter defined on the contract object itself would
+ * put it into V8's slow dictionary mode, and every message reads its contract.
  */
 class LazyHash {
   readonly #type: string;
