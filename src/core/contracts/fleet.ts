@@ -46,7 +46,7 @@ const Urgency = Type.Unsafe<Urgency>(Type.Enum(['low', 'medium', 'high', 'critic
 const Scope = recordSchema<string>(Type.String({ minLength: 1, maxLength: 128 }));
 export type Scope = Static<typeof Scope>;
 
-/** The size limit of an application value. Values travel as JSON text because signed fields cannot contain fractional numbers. */
+/** The size limit of an application value, which travels as JSON text. */
 export const VALUE_CHARS_MAX = 65_536;
 const Value = Type.String({ maxLength: VALUE_CHARS_MAX });
 

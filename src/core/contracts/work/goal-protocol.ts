@@ -22,7 +22,7 @@ export interface Finding {
 export interface Measure {
   /** Such as `detection-power`, `strict-errors`, `type-coverage` or `tests-serial`. */
   readonly name: string;
-  /** An integer, because records cannot store fractions. `text` may be more precise. */
+  /** An integer. `text` may be more precise. */
   readonly value: number;
   /** Such as `%`, `ms` or `errors`. */
   readonly unit: string;
