@@ -63,8 +63,8 @@ const HAS_SESSION = 32;
 const HAS_TRACE = 64;
 const HAS_LISTS = 128;
 /**
- * Lookup tables from the value of header byte 6, and of byte 7, to the size of the optional fields that it announces. List
- * entries are not included.
+ * Lookup tables from the value of `flags`, and of `moreFlags`, to the total size of the optional fields that are present. Each
+ * argument list gives the bytes that bits 0 to 7 add. The entries of lists are not included.
  */
 const FLAG_BYTES = sizesByFlags([0, 0, 0, 0, 16, COORDINATION_BYTES, 2, 8]);
 const MORE_FLAG_BYTES = sizesByFlags([16, 6, 6, 6, 2, 2, 2, 2]);
@@ -76,8 +76,8 @@ function sizesByFlags(bytes: readonly number[]): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, flags) => bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0));
 }
 
-// The values of the envelope's `routing`, and of the coordination's `verb` and `expectation`. Their indexes in these three lists
-// are sent on the wire, so only append to them.
+// The values of the envelope's `routing`. This list and the next two, for the coordination's `verb` and `expectation`, are
+// encoded by index, so only append to them.
 export const ROUTINGS: readonly Routing[] = ['direct', 'broadcast', 'scatter-gather', 'pipeline'];
 export const COMMANDS: readonly Command[] = ['observe', 'orient', 'decide', 'act', 'record', 'sync'];
 export const TRINARIES: readonly Trinary[] = ['ready', 'conflict', 'transit'];
@@ -108,9 +108,9 @@ export function findEncodingProblem(envelope: Envelope): Refusal | null {
 }
 
 /**
- * Writes the layout described at the top of this file. Numbers go directly into `to.bytes` at the offset `to.at`, while strings
- * collect in `to.text` and are flushed at the end. Like the helpers below, it returns false after recording the problem with
- * `to.refuse`.
+ * Writes the layout described at the top of this file. Numbers go directly into `to.bytes`, at the offset `to.at`. Strings
+ * collect in `to.text` and are flushed at the end. On failure, this function and the helpers below record the problem with
+ * `to.refuse` and return false.
  */
 function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: number): boolean {
   const { coordination, approvals, id, idempotencyKey, place, correlation, causation } = envelope;
@@ -158,6 +158,7 @@ function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: n
   ) {
     return false;
   }
+  // `putLength` has validated the whole audience, but only the length after the shared prefix is sent.
   putU16(bytes, start + 30, rest.length);
   to.text = source + subject + rest;
   to.at = start + MESSAGE_BYTES_MIN;
@@ -190,6 +191,7 @@ function writeMessage(to: Writer, envelope: Envelope, table: WireTable, start: n
   const numbers = to.at - payloadAt;
   const written = to.flushText(); // one UTF-8 conversion for both the names and the payload
   if (written < 0) return false;
+  // If the byte count equals the character count, the text is ASCII, and the names need not be measured again.
   const names = written === text.length ? nameCodeUnits : utf8Length(text.slice(0, nameCodeUnits));
   if (names > NAMES_BYTES_MAX) return to.refuse(`its names take ${names} bytes, the limit is ${NAMES_BYTES_MAX}`);
   // Use `to.bytes` again, because the buffer may have grown while the payload was written.
@@ -204,8 +206,9 @@ let lastAudience = '';
 let lastShared = 0;
 
 /**
- * The length of the common prefix of source and audience, which is long within a realm. Only ASCII counts, so that no character
- * is split. The last result is cached, because consecutive messages often have the same addresses.
+ * The length of the common prefix of source and audience, which is sent only once. It is usually long, because both name the
+ * realm. Only ASCII counts, so that no character is split. The last result is cached, because consecutive messages often have the
+ * same addresses.
  */
 function sharedPrefixLength(source: string, audience: string): number {
   if (source === lastSource && audience === lastAudience) return lastShared;
@@ -342,7 +345,7 @@ export class WireMessage {
     return (this.#bytes[this.#start + 6]! & 3) as Priority;
   }
 
-  /** The negotiated contract, or null if the envelope names one that this session does not know. */
+  /** The message's contract, or null if it was not negotiated. */
   get contract(): Contract | null {
     return this.#table.at(u16(this.#bytes, this.#start + 4))?.contract ?? null;
   }
@@ -393,13 +396,16 @@ function numericSectionOffset(bytes: Uint8Array, start: number): number {
   return end + 2 * (bytes[lists]! + bytes[lists + 1]!);
 }
 
-/** The offset of the two list counts. */
+/** The offset of the two bytes that count the approvals and the required capabilities. */
 function listCountsOffset(start: number, flags: number, moreFlags: number): number {
   return start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! + MORE_FLAG_BYTES[moreFlags & ~HAS_LISTS]!;
 }
 
 const IDS_BYTES = 96;
-/** Space for three ids in hexadecimal and all names, so that one UTF-8 decode yields every string of a header. */
+/**
+ * A buffer into which `readHead` copies up to three ids, as hexadecimal digits, and then all names. One UTF-8 decode then yields
+ * every string of the header.
+ */
 const scratch: Uint8Array = new Uint8Array(IDS_BYTES + NAMES_BYTES_MAX);
 const HEX_DIGITS: Uint8Array = new Uint8Array(512);
 for (let i = 0; i < 256; i++) {
@@ -449,6 +455,7 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const audience = shared === 0 ? rest : source.substring(0, shared) + rest;
   if (audience.length > NAME_UNITS_MAX) return `its audience is longer than ${NAME_UNITS_MAX} characters`;
   let at = start + ID_AT + ids;
+  // These two read an optional field if it is present, and advance `at` past it.
   const readCounter = (bit: number): number => ((moreFlags & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6));
   const readName = (isPresent: boolean): string => (isPresent ? from.next(u16(bytes, (at += 2) - 2)) : '');
   const [sequence, haltEpoch, dependsOn] = [readCounter(HAS_SEQUENCE), readCounter(HAS_HALT_EPOCH), readCounter(HAS_DEPENDENCY)];

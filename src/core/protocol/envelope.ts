@@ -9,7 +9,10 @@ import { recoverForeignEvent } from './foreign-event.ts';
 export type Routing = 'direct' | 'broadcast' | 'scatter-gather' | 'pipeline';
 /** The kind of step that a coordinated mesh message asks for. */
 export type Command = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
-/** An agent's state in a coordinated mesh operation. It has three possible values, hence the name. */
+/**
+ * An agent's state in a coordinated mesh operation: it is `ready`, cannot carry out the instruction (`conflict`), or has not
+ * answered yet (`transit`).
+ */
 export type Trinary = 'ready' | 'conflict' | 'transit';
 
 /** The extra attributes of a mesh message that many agents must act on at one target time. Times are in ms of host time. */
@@ -25,14 +28,14 @@ export interface Coordination {
   /** How long before the target time the message is sent. */
   readonly lead: Millis;
   readonly expectedProcessing: Millis;
-  /** In thousandths, because a signed envelope may contain only integers. */
+  /** In thousandths. */
   readonly confidence: number;
   readonly expectation: Trinary;
 }
 
 /**
- * The host on which an agent is placed. `epoch` is the version of that placement in the directory that maps agents to hosts. A
- * host refuses a message with the reason `moved` if its placement is outdated.
+ * The host on which an agent runs, according to the directory that maps agents to hosts. `epoch` increases whenever the agent
+ * moves. A host refuses a message with the reason `moved` if this information is outdated.
  */
 export interface Place {
   /** `host:<realm>/<host>` */
@@ -88,12 +91,12 @@ export type EnvelopeFields<T> = Pick<Envelope<T>, 'id' | 'source' | 'time' | 'su
 
 /**
  * Builds an envelope. By default it is routed directly, has priority 1 and the contract's longest TTL, and uses its id as
- * idempotency key. Fields are assigned in a fixed order so that all envelopes, including those that the host builds, share one
- * hidden class in V8.
+ * idempotency key.
  */
 export function makeEnvelope<T>(contract: Contract<T>, data: T, fields: EnvelopeFields<T>): Envelope<T> {
   const { id } = fields;
   return {
+    // The order of the fields matches the envelopes that the host builds, so that all share one hidden class in V8.
     type: fields.type ?? contract.type,
     dataschema: fields.dataschema ?? contract.hash,
     data: fields.data === undefined ? data : fields.data,
@@ -139,8 +142,8 @@ export function messageIdentityKey({ idempotency }: Pick<Contract, 'idempotency'
 }
 
 /**
- * Whether the sender set an idempotency key. A message converted from another program's CloudEvent stores that event's id in
- * `idempotencyKey`, which does not count as a key that the sender set.
+ * Whether the sender set an idempotency key. A message from another program's CloudEvent may use `idempotencyKey` to carry that
+ * event's id, which does not count.
  */
 function hasExplicitKey(envelope: Envelope): boolean {
   return envelope.idempotencyKey !== envelope.id && recoverForeignEvent(envelope) === null;

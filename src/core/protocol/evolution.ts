@@ -7,8 +7,9 @@
  * *projects* a message, that is, drops the fields that it does not know. A change that fails in `live` mode needs a new major
  * version.
  *
- * A `Bundle` is a schema with the definitions that its references point to. A `Part` is a subschema with its bundle (`of`). In a
- * comparison, `inner` is the producer's schema and `outer` is the consumer's.
+ * A `Bundle` is a schema together with the definitions that its references point to. Fields named `of` hold a bundle, and a
+ * `Part` is one subschema of it. In a comparison, `inner` is the producer's schema and `outer` is the consumer's. A contract's
+ * *terms* are its delivery options.
  */
 import { sortedJson } from '../kernel/index.ts';
 import { type ContractTerms, normalizeSchema } from './contract.ts';
@@ -19,7 +20,7 @@ import { FEW, MANY, Samples } from './evolution/samples.ts';
 import { bundle, type Bundle, isSchemaObject } from './json-schema.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
 
-/** One side of a comparison: a schema, and in `terms` those of the contract's delivery options that are known. */
+/** One version of a contract. `terms` may be incomplete, and only the options that both versions give are compared. */
 export interface Version {
   readonly schema: unknown;
   readonly terms?: Partial<ContractTerms>;
@@ -134,14 +135,15 @@ function checkInclusion(producer: CompiledSchema, consumer: CompiledSchema, mode
   if (schemaText(normalizeSchema(producer.schema)) === schemaText(normalizeSchema(consumer.schema))) return { answer: 'yes' };
   if (hasUntypedUnevaluated(producer.schema) || hasUntypedUnevaluated(consumer.schema))
     return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
-  // `trouble` lists the schema features that the prover does not support. If there are any, only the search can decide.
+  // `trouble` lists the schema features that the prover does not support. If there are any, the proof is skipped, and only the
+  // search for a counterexample runs.
   const trouble = [...producer.of.trouble, ...consumer.of.trouble];
   let unproven: NotShown | null = { path: '', rule: trouble[0] ?? '' };
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
   if (trouble.length === 0) {
     unproven = proveInclusion(part(producer.of), part(consumer.of));
-    // A strict proof failed, so try again with what a live consumer accepts. For a projectable schema, that is exactly the schema
-    // with every `additionalProperties: false` removed.
+    // The strict proof failed, but a live consumer drops unknown fields and so accepts more. If `isProjectable` holds, it accepts
+    // exactly what its schema accepts without `additionalProperties: false`, so try the proof against that.
     if (unproven !== null && mode === 'live' && isProjectable(consumer.of)) {
       const live = proveInclusion(part(producer.of), part(openClosedObjects(consumer.of)));
       unproven = live;
@@ -271,10 +273,7 @@ function applyOptionChanges(live: Compatibility, terms: readonly TermChange[]): 
   return { backward: overrideYes(live.backward), forward: overrideYes(live.forward), full: false };
 }
 
-/**
- * A text that is equal for equal schemas. Canonical JSON is not used, because it rejects the fractions that user schemas may
- * contain.
- */
+/** A text that is equal for equal schemas. Canonical JSON is not used, because it throws for values that are not plain JSON. */
 function schemaText(schema: unknown): string {
   return sortedJson(schema ?? true);
 }

@@ -35,9 +35,11 @@ const RECOVERED_AT = 0.25; // well below the warning level, to prevent flapping
 /**
  * Accepts a message, or returns false if the receiver is full.
  *
- * `pull` is true while the address is demoted. Only priority 0 is then delivered without a `resume`, and each `resume` releases
- * 256 other messages. `received` is the original message, if the bus dropped fields from `envelope` that the local contract does
- * not know.
+ * `pull` is true while the address is demoted. The receiver must then call `resume` for each batch of 256 messages, except for
+ * those of priority 0.
+ *
+ * `received` is set if the bus has dropped fields from `envelope` because the local contract does not know them. It is the
+ * message as it arrived.
  */
 export type Receive = (envelope: Envelope, pull: boolean, received?: Envelope) => boolean;
 
@@ -68,7 +70,7 @@ interface Queue {
   readonly address: string;
   readonly kind: 'address' | 'pool' | 'fan';
   readonly lanes: Lanes<Envelope>;
-  /** The least urgent lane that is not paused, or -1 if the receiver declined even priority 0. */
+  /** Lanes 0 to `open` may be delivered, and the rest are paused. It is -1 if the receiver declined even priority 0. */
   open: Priority | -1;
   receive: Receive | null;
   /**
@@ -147,7 +149,7 @@ export class Exchange {
     return this.#fanOutTargets(queue).map(({ address }) => address);
   }
 
-  /** Queues a message that a transport has delivered for one of its `targets`. */
+  /** Queues a message for one address of its `targets`. A transport that does the fan-out itself calls this instead of `send`. */
   arrive(address: string, envelope: Envelope): void {
     const queue = this.#ensureQueue(address);
     if (queue === null) return this.#refuseAddress(envelope);
@@ -415,8 +417,10 @@ export class Exchange {
   }
 
   /**
-   * The queues that get a copy of a group or topic message: its members, the members of the whole topic if it is a bucket, and
-   * the queue itself if a receiver is attached to it.
+   * The queues that get a copy of a group or topic message:
+   * - Those of its members.
+   * - For a bucket, also those of the members of the whole topic.
+   * - The queue itself, if a receiver is attached to it.
    */
   #memberQueues(queue: Queue): readonly Queue[] {
     const above = queue.above?.members ?? [];

@@ -61,7 +61,10 @@ export class FrameAuthenticator {
   readonly #since: Millis;
   readonly #sessions: Map<string, Session> = new Map();
   readonly #byPeer: Map<string, Session[]> = new Map();
-  /** Replay windows by sender and addressee (this host or any), and then by the sender's incarnation. */
+  /**
+   * The replay windows for signed frames. The outer key is the sender and the addressee, which is this host, or `*` for a frame
+   * to any host. The inner key is the sender's incarnation.
+   */
   readonly #windows: Map<string, Map<number, ReplayWindow>> = new Map();
 
   constructor({ ring, realm, host, since }: FrameAuthenticatorOptions) {
@@ -121,7 +124,8 @@ export class FrameAuthenticator {
   #verifySigned(sender: string, header: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const { key, sequence, to, incarnation } = header;
     const signedAt = header.signedAt * 1000;
-    // The sender's clock may be ahead by up to `SKEW`, so such a frame could predate this host's start.
+    // Reject a frame that may have been signed before this host started, because an earlier process may have accepted it. The
+    // sender's clock may be ahead by up to `SKEW`.
     if (signedAt <= this.#since + SKEW) {
       const detail = `a frame from ${sender} was signed before or just after this host started: send its messages again`;
       return { reason: 'unavailable', detail };

@@ -3,9 +3,9 @@
  * covers the whole frame, because signing 64 messages separately costs eleven times as much. The caller supplies the functions
  * that compute the tag (*seal*) and verify it (*unseal*), and decides when to flush. Frames are not encrypted.
  *
- * The tag is the host's signature, a MAC under the *session* keys that two hosts agreed on in their handshake, or a *stub* for
- * simulations. The *wire table* numbers the contracts that both hosts share, and its fingerprint shows that both use the same
- * table.
+ * The tag is of one of three kinds. `signature` is the host's signature, `session` is a MAC under the keys from the two hosts'
+ * handshake, and `stub` is a placeholder for simulations. The *wire table* numbers the contracts that both hosts share, and its
+ * fingerprint shows that both use the same table.
  *
  * The layout is big-endian:
  *

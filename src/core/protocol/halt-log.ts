@@ -1,16 +1,17 @@
 /**
  * The append-only log of signed halt orders. It validates each order and derives which scopes are halted; enforcing that is up to
- * the hosts. Orders are numbered by their *epoch*. Error messages call the log the "halt record".
+ * the hosts. Error messages call the log the "halt record".
  *
- * One authorized signature is enough to halt, at any time. Resuming a halt needs m operators with different roles, who sign
- * together or in turn before their confirmations expire. The *authority* lists the operators' keys and roles, and sets m. Work
- * then restarts in stages:
+ * One authorized signature is enough to halt, at any time. A resume must be *confirmed* by m operators with different roles, who
+ * sign together or in turn before their confirmations expire. The *authority* lists the operators' keys and roles, and sets m.
+ * Work then restarts in stages:
  *
  *   halt ──▶ in force ──m confirmations──▶ 10% may run ──stage──▶ 50% ──stage──▶ 100%
  *
- * A freeze is ended by a *thaw*, which is a resume without stages. In a resume or stage order, `names` is the epoch of the halt
- * that it refers to, and `share` is the percentage of work that may run. `by` is an order's author and `from` is the machine that
- * signed it.
+ * A freeze is ended by a *thaw*, which is a resume without stages. The less obvious fields of an order are:
+ * - `names`: in a resume or stage, the epoch of the halt that it refers to.
+ * - `share`: in a resume or stage, the percentage of work that may run.
+ * - `by` and `from`: the order's author, and the machine on which it was signed.
  *
  * A log can *follow* another machine's log. Each order of the followed log is wrapped in a local `relay` order with its original
  * signatures, and is verified again. A relayed halt gets a local epoch, and only a resume signed on the other machine ends it.
@@ -36,7 +37,10 @@ import {
 import { verifyInContext } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 
-/** Scopes whose names are local to one state directory. Their halts do not apply on a following machine. */
+/**
+ * Scopes whose names are local to one state directory. Halts of such scopes are not applied by a log that follows this one,
+ * except in a cluster.
+ */
 const LOCAL_SCOPE = /^(?:run|host|room|mesh|sector|cluster)(?:\/|$)/;
 const ORDERS_MAX = 100_000; // enough to halt and resume 30,000 agents one by one
 
@@ -74,9 +78,15 @@ export class HaltLog {
   readonly #signers = new Map<number, string>();
   /** The machine on which each key was first used. */
   readonly #firstMachines = new Map<string, string>();
-  /** The resumed halts by epoch, with the percentage that may run and the epoch of the resume (`by`). */
+  /**
+   * The resumed halts, by the halt's epoch. `share` is the percentage that may run now. Here `by` is not an author, but the epoch
+   * of the resume order.
+   */
   readonly #resumed = new Map<number, { readonly scope: string; readonly share: number; readonly by: number }>();
-  /** Pending confirmations, by action and then by public key, so that an operator with several roles counts once. */
+  /**
+   * Pending confirmations. The outer key names what is to be confirmed, such as `resume 7`. The inner key is the signer's public
+   * key, so that an operator with several roles counts once.
+   */
   readonly #pendingConfirmations = new Map<string, Map<string, Confirmation>>();
   #authority: HaltAuthority;
   #epoch = 0;
@@ -102,8 +112,8 @@ export class HaltLog {
   }
 
   /**
-   * The followed log if it belongs to a cluster, and otherwise null. Only a cluster's log authorizes the wildcard key `ANY_KEY`.
-   * In a cluster, scope names mean the same on every machine.
+   * The followed log if it is a cluster's log, and otherwise null. A cluster's log is recognized by the wildcard key `ANY_KEY`,
+   * which no other log authorizes.
    */
   get cluster(): HaltLog | null {
     return this.followed?.firstAuthority.signers.some(({ publicKey }) => publicKey === ANY_KEY) === true ? this.followed : null;
@@ -114,7 +124,7 @@ export class HaltLog {
     return this.#followed?.here.get(remote) ?? null;
   }
 
-  /** The cluster's epoch for a local halt, or null if the halt did not come from the cluster. */
+  /** Maps the local epoch of a halt to its epoch in the cluster's log. Returns null if the halt did not come from the cluster. */
   clusterEpochOf(halt: number): number | null {
     const remote = this.#halts.get(halt)?.relayed?.order.epoch;
     return remote !== undefined && this.cluster !== null && this.hereOf(remote) === halt ? remote : null;
@@ -189,8 +199,8 @@ export class HaltLog {
    * Returns the percentage of work that may run in these scopes (`share`). While a staged resume is in progress, `names` is the
    * epoch of the halt being resumed, and otherwise it is null.
    *
-   * Only the latest resume counts, because its stages also test the recovery from earlier halts. Thaws are ignored, so that a
-   * thaw cannot cut short the stages of another resume.
+   * If several halts were resumed, only the latest resume counts. Thaws are ignored, because they go to 100% at once and would
+   * cut short the stages of another resume.
    */
   stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
@@ -250,6 +260,7 @@ export class HaltLog {
     } else if (kind === 'stage') {
       this.#resumed.set(names!, { scope, share, by: this.#resumed.get(names!)!.by });
     } else if (kind === 'resume') {
+      // A relayed resume was already confirmed in the followed log.
       const isConfirmed =
         order.relayed !== undefined || this.#confirm(`resume ${names}`, signatures, at) || this.#isOwnThaw(order, signatures);
       if (isConfirmed) this.#resumed.set(names!, { scope, share, by: epoch });
@@ -265,8 +276,10 @@ export class HaltLog {
   }
 
   /**
-   * Translates the followed log's latest order into a local halt or resume. If it has no local effect, returns the relay order
-   * unchanged.
+   * Translates the followed log's latest order into its local effect:
+   * - A halt becomes a local halt, unless its scope is local to the other machine.
+   * - A resume becomes a local resume, if it is the order that ended a relayed halt.
+   * - Anything else has no effect, and the relay order is returned unchanged.
    */
   #translateRelayed(order: HaltOrder): HaltOrder {
     const { log, here } = this.#followed!;

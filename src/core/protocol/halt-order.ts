@@ -44,8 +44,8 @@ export type HaltOrder = {
   /**
    * Besides halts, resumes and stages:
    * - `operators` replaces the authorized signers. It needs as many confirmations as a resume.
-   * - `follow` applies the halts of another log here too. Without `authority` it stops following, which needs the same
-   * confirmations.
+   * - `follow` makes the halts of another log apply here too. Without `authority` it ends that, which needs confirmations as
+   * well.
    * - `relay` carries the next order of the followed log.
    */
   readonly kind: 'halt' | 'resume' | 'stage' | 'operators' | 'follow' | 'relay';
@@ -153,7 +153,10 @@ export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): strin
   return `a resume would need ${resumeNeeds} operators with different roles, but these operators can provide at most ${maxSigners}`;
 }
 
-/** The most operators who can sign together in distinct roles, computed as a maximum bipartite matching. */
+/**
+ * The most operators who can sign together in distinct roles. One key may have several roles, so this is a maximum bipartite
+ * matching of keys to roles.
+ */
 function maxDistinctRoles(signers: HaltAuthority['signers']): number {
   const keyByRole = new Map<string, string>();
   const assignRole = (operatorKey: string, tried: Set<string>): boolean =>

@@ -77,8 +77,8 @@ export class HostKeys {
   #currentGeneration(member: string, now: Millis): number {
     assert(member === this.host || member.startsWith('agent:'), `${this.host} has no key for ${member}`);
     let generation = this.#generations.get(member) ?? 0;
-    // Advance past a key that may no longer sign, even if the log has no successor for it yet. Also advance past a key whose
-    // successor has become active.
+    // Advance to the next generation in two cases. Either the current key may no longer sign, even if no successor is logged yet,
+    // or its successor has become active.
     while (
       RETIRED_STATES.has(this.#keyState(member, generation, now)) ||
       ACTIVATED_STATES.has(this.#keyState(member, generation + 1, now))

@@ -27,10 +27,7 @@ export interface Bundle {
 /** Far deeper than any real schema, and shallow enough that recursive walks cannot overflow the stack. */
 const DEPTH_MAX = 200;
 
-/**
- * Keywords whose value is one schema. The three lists after this one have the keywords whose value is an array of schemas, a map
- * of schemas, and a map of definitions.
- */
+/** Keywords whose value is one schema. */
 export const SCHEMA_KEYWORDS: readonly string[] = [
   'items',
   'additionalProperties',
@@ -44,7 +41,9 @@ export const SCHEMA_KEYWORDS: readonly string[] = [
   'unevaluatedProperties',
   'additionalItems',
 ];
+/** Keywords whose value is an array of schemas. */
 export const SCHEMA_LIST_KEYWORDS: readonly string[] = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
+/** Keywords whose value maps property names or patterns to schemas. */
 export const SCHEMA_MAP_KEYWORDS: readonly string[] = ['properties', 'patternProperties', 'dependentSchemas'];
 export const DEFINITION_KEYWORDS: readonly string[] = ['$defs', 'definitions'];
 
@@ -166,8 +165,8 @@ export function bundle(schema: unknown): Bundle {
 const SAME_VALUE_KEYWORDS = ['allOf', 'anyOf', 'oneOf', 'if', 'dependentSchemas', '$ref', '$dynamicRef', '$recursiveRef'];
 
 /**
- * Rewrites `unevaluated*` as `additionalProperties` or `items` if no combinator or reference applies to the same value. The
- * meaning is the same, and the checker supports those keywords.
+ * Rewrites `unevaluatedProperties` as `additionalProperties`, and `unevaluatedItems` as `items`, which the checker supports. That
+ * keeps the meaning only if the schema has none of `SAME_VALUE_KEYWORDS`, so any other schema is left unchanged.
  */
 function simplifyUnevaluated(schema: SchemaObject): SchemaObject {
   if (SAME_VALUE_KEYWORDS.some((keyword) => schema[keyword] !== undefined)) return schema;

@@ -72,7 +72,7 @@ export class KeyRing {
   readonly #crypto: Crypto;
   readonly #overlap: Millis;
   readonly #entries: Map<string, Entry> = new Map();
-  /** All keys of each member that has had a key revoked. */
+  /** For each member that has had a key revoked, all of its keys. This index makes `isOut` cheap. */
   readonly #keysOfRevokedMembers = new Map<string, Entry[]>();
 
   /**
@@ -131,8 +131,8 @@ export class KeyRing {
   }
 
   /**
-   * Checks that `signer` is entitled to make this record, and applies it. `record.about` is the id of the key being revoked or
-   * replaced.
+   * Checks that `signer` is entitled to make this record, and applies it. An authority may admit or revoke any key, and a member
+   * may rotate or revoke only its own. `record.about` is the id of the key being revoked or replaced.
    */
   #applyRecord(record: Membership, signer: Entry, at: Millis): Refusal | null {
     const { kind, member, from, until } = record;

@@ -219,9 +219,9 @@ export function ledgerLeafFromHash(header: Uint8Array, bodyHash: Uint8Array, has
 }
 
 /**
- * Parses the body of an `erasure` entry (`{"erased":[3,4],...}`), and returns the indexes of the entries that it lists. The
- * bodies of those entries are erased in the transaction that writes the erasure entry. `own` is the index of the erasure entry
- * itself, and only lower indexes are returned.
+ * Parses the body of an `erasure` entry, `{"erased":[3,4],...}`, and returns the listed indexes. They name the entries whose
+ * bodies were erased in the same transaction. `own` is the index of the erasure entry itself, and only lower indexes are
+ * returned.
  */
 export function erasedIndexes(body: Uint8Array, own: number): readonly number[] {
   let value: unknown;
@@ -262,8 +262,8 @@ export function ledgerNodes(readProofData: (index: number) => LedgerProofData): 
 }
 
 /**
- * The start of the hash chain in ledgers that predate the Merkle log: chain(n) = SHA-256(0x02 || chain(n-1) || leaf(n)). Such
- * ledgers are only read.
+ * Older ledgers used a hash chain instead of a Merkle log: chain(n) = SHA-256(0x02 || chain(n-1) || leaf(n)). This is its initial
+ * value. Such ledgers are only read.
  */
 export const LEDGER_CHAIN_START: Uint8Array = new Uint8Array(32);
 

@@ -91,8 +91,11 @@ export class SenderAuthenticator {
   }
 
   /**
-   * Checks that the peer `host` may send this envelope, and returns null if so. `relays` is true if that peer is the hub of the
-   * bus, which forwards other hosts' messages and has already checked the original sender.
+   * Checks that the peer `host` may send this envelope, and returns null if so. The first matching case applies:
+   * - The contract needs the author's own signature, which is then verified.
+   * - The peer is the source, or is the hub of the bus (`relays`), which has already checked the original sender. The message
+   * passes.
+   * - Otherwise the peer needs a certificate from the agent.
    */
   checkSender(envelope: Envelope, host: string, signature: Uint8Array | null, relays: boolean, now: Millis): Refusal | null {
     const { source } = envelope;
@@ -112,9 +115,10 @@ export class SenderAuthenticator {
   }
 
   /**
-   * Checks the sender of a message that is not arriving from the bus, and so has not just passed `checkSender`. A message that
-   * this host wrote always passes. A retried dead letter (`isRetry`) passes if its author's key is still valid. Any other message
-   * is refused.
+   * Checks the sender of a message that does not come from the bus, and so has not passed `checkSender`.
+   * - A message that this host wrote passes.
+   * - A retried dead letter (`isRetry`) passes if its author's key is still valid.
+   * - Any other message is refused.
    */
   verify(envelope: Envelope, isRetry: boolean, now: Millis): Refusal | null {
     const { source, keyId } = envelope;
@@ -193,6 +197,6 @@ function signedBytes(envelope: Envelope): Uint8Array | null {
   try {
     return utf8(canonicalJson({ ...envelope, dependsOn: 0, place: null }));
   } catch {
-    return null; // canonical JSON rejects fractional numbers
+    return null; // the envelope contains a value that is not JSON
   }
 }

@@ -91,7 +91,7 @@ function findStringEnd(bytes: Uint8Array, start: number): number | string {
     if (bytes[at] !== LETTER_U) continue;
     const unit = hex4(bytes, at + 1);
     if (unit < 0) return 'it has an invalid escape sequence';
-    // Each half of a surrogate pair counts as two bytes.
+    // Add the further UTF-8 bytes of the escaped character. Each half of a surrogate pair counts as two bytes in total.
     if (unit >= 0x80) length += unit < 0x800 || (unit & 0xf800) === 0xd800 ? 1 : 2;
     at += 4;
   }

@@ -84,9 +84,9 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
 }
 
 /**
- * Builds the validator of a Standard Schema. Such a schema can transform a value, for example by filling in defaults, and the
- * transformed output is what gets sent and stored. Every host that receives the message validates that output again. So a value
- * is valid only if the schema accepts it and leaves it unchanged.
+ * Builds the validator of a Standard Schema. Such a schema can transform a value, for example by filling in defaults. `parse`
+ * applies the transform, and its output is what gets sent and stored. Receivers validate that output with `check`, which never
+ * transforms. A value therefore passes `check` only if the schema accepts it and leaves it unchanged.
  */
 function standardValidator<T, I>(owner: string, standard: StandardSchema): Validator<T, I> {
   const schema = describeStandard(owner, standard);

@@ -38,7 +38,7 @@ export interface Shape {
   read(from: Reader): unknown;
 }
 
-const DEPTH_START = 2; // the envelope is the first level
+const DEPTH_START = 2; // the nesting depth of a payload, because its envelope counts as depth 1
 
 /** Compiles a contract's codec. It takes about 50 µs for 15 fields, once per contract and process. */
 export function compileShape(contract: Contract): Shape {
@@ -216,8 +216,8 @@ function arrayShape(schema: Schema, depth: number): Shape {
 }
 
 /**
- * An object whose schema declares one of these property names uses the generic form, which safely reads them back as own
- * properties.
+ * Assigning to these property names could affect an object's prototype. A schema that declares one uses the generic form, which
+ * reads them back safely.
  */
 const GENERIC_NAMES: ReadonlySet<string> = new Set(['__proto__', 'constructor', 'prototype']);
 
@@ -278,6 +278,7 @@ function closedObjectShape(fields: readonly Field[]): Shape {
         if (!shape.write(field, to)) return to.within(name);
       }
       return (
+        // If the object has more fields than were written, one of them is undeclared.
         writtenCount === countKeys(object) ||
         writtenCount === countFields(object) ||
         to.refuse('an object has a field that its contract does not allow')
@@ -296,6 +297,7 @@ function closedObjectShape(fields: readonly Field[]): Shape {
         }
         out[name] = shape.read(from);
       }
+      // The unused bits of the last presence byte must be zero.
       if ((bits & 7) !== 0 && present[bitBytes - 1]! >> (bits & 7) !== 0)
         from.refuse('an object is marked as having a field that is not in its contract');
       return out;

@@ -71,8 +71,8 @@ export function judgeCheckpoint(
 }
 
 /**
- * Explains why the two checkpoints cannot both come from an append-only log. Returns null if that cannot be shown without a
- * proof. Symmetric.
+ * Explains why two checkpoints cannot both come from one append-only log: they have the same size but different roots, or the
+ * shorter one is not the earlier one. Otherwise returns null. The order of the arguments does not matter.
  */
 function findContradiction(a: Checkpoint, b: Checkpoint): string | null {
   if (a.size === b.size) return equalBytes(a.root, b.root) ? null : `two logs of ${a.size} entries have different roots`;

@@ -2,10 +2,10 @@
  * A sequential statistical test that decides whether a canary (a new version that runs beside the current one) may get more
  * traffic. It compares failure counts only, assumes independent outcomes, and stays valid however often it is evaluated.
  *
- * Each version's failure rate is bounded by a confidence sequence. A rate is rejected once the probability of the observed count
- * under it falls below 1 / (`odds` * (n + 1)). The probability that the true rate is ever rejected is then at most 1 / `odds`.
- * This is Ville's inequality for a uniform mixture (Robbins, Statistical methods related to the law of the iterated logarithm,
- * 1970).
+ * For each version, it computes a range of plausible failure rates (a confidence sequence). After n observations, a rate is
+ * *rejected* if it gives the observed failure count a probability below 1 / (`odds` * (n + 1)). The probability that the true
+ * rate is ever rejected is then at most 1 / `odds`. This is Ville's inequality for a uniform mixture (Robbins, Statistical
+ * methods related to the law of the iterated logarithm, 1970).
  */
 import { assert, naturalLog } from '../kernel/index.ts';
 import { hashKey } from './key-table.ts';
@@ -59,6 +59,7 @@ export function judgeCanary(
 export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly low: number; readonly high: number } {
   assert(bad >= 0 && bad <= of, `${bad} of ${of}`);
   if (of === 0) return { low: 0, high: MILLION };
+  // `isRejected` applies the test in this file's header in logarithms. This is the part that does not depend on the rate.
   const logCoefficient = lnFactorial(of) - lnFactorial(bad) - lnFactorial(of - bad) + naturalLog(of + 1) + naturalLog(odds);
   const isRejected = (rate: number): boolean => {
     if ((rate === 0 && bad > 0) || (rate === MILLION && bad < of)) return true;
@@ -101,6 +102,7 @@ const hash = new Int32Array(2);
 
 /** Hashes a string to a stable bucket from 0 to 99. A canary with a share of n percent gets the buckets below n. */
 export function percentileBucket(text: string): number {
+  // The hash key is a fixed constant, so that every process computes the same bucket.
   hashKey([0x736b, 0x6569], text, hash);
   return (hash[0]! >>> 0) % 100;
 }

@@ -26,7 +26,8 @@ export interface MatchQuery {
 export type NoMatch = readonly { readonly term: string; readonly have: number; readonly leftWithAllBefore: number }[];
 
 export const LEVELS_MAX = 8;
-export const TERMS_MAX = 4_096; // 15 MB of bitsets for 30,000 agents; attributes must not be unique per agent
+// 15 MB of bitsets for 30,000 agents; an attribute with a unique value for each agent would exceed it.
+export const TERMS_MAX = 4_096;
 const PREFERENCES_MAX = 16; // keeps a candidate's rank a small integer
 
 interface Candidate {

@@ -8,7 +8,10 @@
 import { assert, type Random } from '../kernel/index.ts';
 
 const EXACT_PLAYERS_MAX = 12;
-/** The standard error of a value is then at most 1.6 % of the range of its marginal contributions. */
+/**
+ * The number of random orders of arrival to sample. A Shapley value's standard error is then at most 1.6 % of the range of that
+ * player's marginal contributions.
+ */
 const SAMPLED_ORDERS = 1000;
 
 /** Player `player[k]` covers item `item[k]`. Duplicate pairs count once, and uncovered items earn no credit. */

@@ -65,6 +65,7 @@ function parsePattern(pattern: string): Token[][] {
     if (one.startsWith('/') || one.split('/').includes('..')) throw new InvalidPatternError('points outside the repository');
     if (one.endsWith('/')) return [tokenize(`${one}**`)];
     const last = one.slice(one.lastIndexOf('/') + 1);
+    // A last segment without wildcards may name a directory, so also match everything below it.
     return /[*?[]/.test(last) ? [tokenize(one)] : [tokenize(one), tokenize(`${one}/**`)];
   });
 }
@@ -156,6 +157,7 @@ function parseCharacterClass(body: string): Token {
   const codes = Array.from(not ? body.slice(1) : body, (char) => char.codePointAt(0)!);
   const ranges: [number, number][] = [];
   for (let i = 0; i < codes.length; i++) {
+    // 92 is the code of a backslash, and 45 that of "-".
     if (codes[i] === 92 && i + 1 < codes.length) i++;
     const low = codes[i]!;
     if (codes[i + 1] === 45 && i + 2 < codes.length) {

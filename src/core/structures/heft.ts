@@ -1,7 +1,7 @@
 /**
  * Static scheduling of a task DAG on heterogeneous processors with communication costs, by the HEFT algorithm (Topcuoglu, Hariri
- * and Wu, IEEE TPDS 13(3), 2002). Insertion into idle gaps can be turned off to get a baseline. The result is a plan; nothing is
- * run.
+ * and Wu, IEEE TPDS 13(3), 2002). The result is a plan; nothing is run. HEFT may insert a task into an idle gap between tasks
+ * that are already placed. With `insertion` off it only appends, which gives a baseline for comparison.
  *
  * Costs are non-negative, and `Infinity` means that a processor cannot run the task. Ties go to the smaller task index, then the
  * smaller processor. Only basic floating-point arithmetic is used, so every JavaScript engine produces the same plan.
@@ -122,9 +122,11 @@ class Placement {
   place(i: number): void {
     const { dag, processors, cost } = this.#problem;
     const local = this.#localFinish.fill(0);
-    // An input from another processor arrives after its transfer time. `latestArrival` is the latest such arrival, and `latestSender` is
-    // the processor that sends it. `latestOtherArrival` is the latest arrival from any other processor. On `latestSender` the task must
-    // wait for `latestOtherArrival`, and on every other processor for `latestArrival`.
+    // An input from another processor arrives after its transfer time, and a local input needs no transfer. To get the ready time
+    // on every processor from one pass over the inputs, track two arrivals:
+    // - `latestArrival`, the latest of all, which comes from the processor `latestSender`. Every other processor must wait for
+    // it.
+    // - `latestOtherArrival`, the latest from any other processor. `latestSender` itself must wait only for this one.
     let latestArrival = 0;
     let latestSender = -1;
     let latestOtherArrival = 0;

@@ -44,6 +44,7 @@ export class LeaseContender {
     if (record === null || (this.#lastRecord !== null && isSameRecord(record, this.#lastRecord))) return;
     // Ignore a stale record, which a lagging replica of the store can return.
     if (this.#lastRecord !== null && isBefore(record, this.#lastRecord)) return;
+    // This host has lost the lease if the record has another holder or another token.
     if (record.holder !== this.#hostId || record.token !== this.#lastRecord?.token) this.#heldUntil = 0;
     this.#lastRecord = record;
     this.#lastChangeSeenAt = now;

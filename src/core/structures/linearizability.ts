@@ -115,9 +115,9 @@ export function checkLinearizability<State, Input, Output>(
 }
 
 /**
- * Shrinks a violation to the shortest non-linearizable prefix of the history. The full search got stuck at some operation's
- * return. This function first checks the prefix that ends at the return before that one, and then extends the prefix by one
- * return at a time until it fails.
+ * Shrinks a violation to the shortest non-linearizable prefix of the history. The full search got stuck at the return
+ * `blockedAt`. Starting from the return before that one, this function checks ever longer prefixes, one return at a time, until
+ * one fails. `explained` is the search of the last prefix that passed.
  */
 function shortestViolation<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
@@ -136,7 +136,7 @@ function shortestViolation<State, Input, Output>(
     if (outcome === 'violation') last = prefixSearch;
     if (outcome !== 'ok') break;
   }
-  const prefix = last.operations; // The operations of `explained` are a prefix of these, so both searches use the same indexes.
+  const prefix = last.operations; // sorted by call time, so an operation has the same index here as in `explained`
   const blocked = last.blocked();
   const taken = new Set(explained.taken());
   const open = prefix.filter((each, operation) => each !== blocked && !taken.has(operation));
@@ -164,10 +164,12 @@ class Search<State, Input, Output> {
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #isRead: readonly boolean[];
-  readonly #low: Int32Array; // Zobrist-style hash: a set's hash is the sum of its operations' random low and high words
+  // Random words for each operation; their sums (`#lowSum`, `#highSum`) hash the set of taken operations.
+  readonly #low: Int32Array;
   readonly #high: Int32Array;
   readonly #states: State[] = [];
   readonly #stateIds = new Map<string | number, number>();
+  /** Maps a state id and an operation to the id of the next state. */
   readonly #stepCache = new WordTable(true);
   readonly #visitedConfigurations = new WordTable(false);
   readonly #taken: number[] = [];
@@ -259,7 +261,7 @@ class Search<State, Input, Output> {
     return this.operations[this.#operationAt[this.blockedAt]!]!;
   }
 
-  /** The return entries from `entry` onwards, preceded by the last return before it. */
+  /** The return entries in time order, starting with the last one before `entry`. */
   returnsFrom(entry: number): readonly number[] {
     const returns = this.#returnEntry.filter((each) => each !== NONE).toSorted();
     return [...returns.subarray(Math.max(0, returns.indexOf(entry) - 1))];

@@ -197,12 +197,14 @@ export interface Inclusion {
 export function checkInclusion({ index, size, leaf, root, path }: Inclusion, hash: MerkleHash): MerkleCheck {
   if (!isCount(size) || !isCount(index) || index >= size) return invalid(`there is no leaf ${index} in a log of ${size} entries`);
   if (leaf.length === 0 || leaf.length !== root.length) return invalid('the leaf and root hashes differ in length');
+  // While walking up the tree, `at` is the node's index in its level, and `last` is the index of that level's last node.
   let at = index;
   let last = size - 1;
   let node = leaf;
   for (const step of path) {
     if (last === 0) return invalid('the proof is too long for the size of the log');
     if (step.length !== root.length) return invalid('a proof element is not a hash');
+    // The sibling is on the left. A last node without a right sibling moves up unchanged until it has a left one.
     if (at % 2 === 1 || at === last) {
       node = merkleNode(step, node, hash);
       while (at % 2 === 0 && at !== 0) [at, last] = [at / 2, half(last)];
@@ -237,6 +239,7 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
     if (path.length > 0) return invalid('the proof must be empty for two logs of the same size');
     return equalBytes(rootBefore, root) ? VALID : invalid('two logs of the same size have different roots');
   }
+  // As in `checkInclusion`, starting from the last peak of the earlier log.
   let at = before - 1;
   let last = size - 1;
   while (at % 2 === 1) [at, last] = [half(at), half(last)];

@@ -107,5 +107,6 @@ function bitLength(value: number): number {
 }
 
 function powerOfTwo(exponent: number): number {
+  // `<<` works only on 32 bits, so a larger power is built with the factor 2^26.
   return exponent < 31 ? 1 << exponent : (1 << (exponent - 26)) * 67108864;
 }

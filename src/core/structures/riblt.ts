@@ -93,8 +93,8 @@ export class RibltSketch {
       const cell = worklist.pop()! * 4;
       const low = difference[cell]!;
       const high = difference[cell + 1]!;
-      // A cell holds a single item if its checksum matches and its count is +1 (only this side has it) or -1, stored as 255 (only
-      // the peer has it).
+      // A cell holds a single item if its checksum matches and its count is +1 or -1. With +1, only this side has the item. With
+      // -1, which is 255 here, only the peer has it.
       const count = difference[cell + 3]! & 255;
       if ((count !== 1 && count !== 255) || difference[cell + 2] !== itemChecksum(low, high)) continue;
       if (++found > cells) return { ok: false, reason: 'more' }; // valid cells cannot yield this many items

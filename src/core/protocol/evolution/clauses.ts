@@ -3,16 +3,17 @@
  * with its bounds. For example, `{ type: ['string', 'null'], maxLength: 5 }` has two clauses: the value null, and strings of 0 to
  * 5 characters.
  *
- * References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become alternatives. The bounds of a clause
- * may accept more than its schema, but never less, and its `origin` keeps the constraints that bounds cannot express. This is the
- * normal form of Habib et al., 2021, except that nested schemas are normalized only when they are needed.
+ * References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become alternatives. Bounds cannot express
+ * every constraint, so a clause's bounds may accept more than its schema, but never less. The clause's `origin` keeps the exact
+ * constraints. This is the normal form of Habib et al., 2021, except that nested schemas are normalized only when they are
+ * needed.
  */
 import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../json-schema.ts';
 import { validatorLibrary } from '../schema.ts';
 
 /**
- * A subschema. `of` is its bundle: the whole schema document, in whose `defs` its references are resolved. A list of parts means
- * their conjunction.
+ * A subschema, and in `of` the whole schema document (bundle) that resolves its references. A list of parts means that all of
+ * them must hold.
  */
 export interface Part {
   readonly schema: JsonSchema;
@@ -123,9 +124,10 @@ export function baseSchema(schema: SchemaObject, omitted: readonly string[] = []
 }
 
 /**
- * Returns the choices in a schema, such as each `anyOf` or `if`. The three array levels are the choices, the alternatives of one
- * choice, and the parts that must all hold in one alternative. A dependency is a choice too: either the property is absent, or it
- * is present along with what it requires.
+ * Returns the choices in a schema. A *choice* is a keyword that can be satisfied in several ways, such as `anyOf` or `if`. The
+ * result is indexed as `[choice][alternative][part]`, and an alternative holds if all its parts do.
+ *
+ * A dependency is a choice too: either the property is absent, or it is present along with what it requires.
  */
 export function schemaChoices({ schema, of }: Part): Part[][][] {
   if (typeof schema === 'boolean') return [];
@@ -155,8 +157,9 @@ export function schemaChoices({ schema, of }: Part): Part[][][] {
 /** Converts the conjunction of `parts` to a union of clauses. Throws `Undecided` when there are too many. */
 export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
   const out: Clause[] = [];
-  // Flattens `todo` into schemas without alternatives and adds them to `origin`, collecting choices on the way. Then recurses
-  // into each alternative of the first unresolved choice. `refs` counts the references followed.
+  // Flattens the schemas in `todo`. Their plain constraints are added to `origin`, and their choices to `choices`. If a choice
+  // remains, it recurses once for each alternative of the first one. Otherwise it emits the clauses. `refs` counts the references
+  // followed.
   const expand = (todo: readonly Part[], origin: readonly Part[], choices: readonly Part[][][], refs: number): void => {
     effort.spend();
     const queue = [...todo];
@@ -334,8 +337,8 @@ export function propertyPatterns({ layers }: ObjectClause): Set<string> {
 }
 
 /**
- * The constraints on the property `name`. If `name` is null, the constraints on any undeclared property whose name matches
- * exactly the patterns in `matched`.
+ * The schemas that the property `name` must satisfy. A null `name` stands for any undeclared property whose name matches the
+ * patterns in `matched`, and no others.
  */
 export function propertyConstraints({ layers }: ObjectClause, name: string | null, matched: ReadonlySet<string>): Part[] {
   return layers.flatMap(({ schema, of }) => {

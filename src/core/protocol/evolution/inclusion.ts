@@ -5,12 +5,13 @@
  *
  * The proof uses the normal form of `clauses.ts`:
  * - A `Part` is a subschema together with the document (`of`) that resolves its references. A list of parts is their conjunction.
- * - `inner` is split into *clauses*. Each is a single value, or one JSON type with its bounds. A clause's `origin` lists the
- * parts that it came from.
+ * - `inner` is split into *clauses*. Each is a single value, or one JSON type with its bounds (`min` and `max`).
+ * - A clause's `origin` lists the parts that it came from.
  * - A *goal* is a part of `outer` that a clause must satisfy.
  *
  * Methods that return `NotShown | null` return null if the proof succeeded. Their `path` and `depth` locate the value in the
  * document, and `splits` counts the enclosing case splits. `Undecided` is thrown when a limit is reached.
+ * `stringsIncluded(languages, null)` answers `yes` if no string is in all the languages.
  */
 import { canonicalJson } from '../../kernel/index.ts';
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
@@ -207,9 +208,12 @@ export class Inclusion {
   // ---- case splits ----
 
   /**
-   * For a union in which no single branch covers the clause: splits the clause into cases, each of which may fit a different
-   * branch. Numbers are split by range, and short arrays by length. Objects are split on one property: by its presence if it is
-   * optional, and otherwise by its value or type. Returns true if every case of some split fits.
+   * Proves a union when no single branch covers the whole clause. It splits the clause into cases, each of which may fit a
+   * different branch, and returns true if all cases of some split fit.
+   * - A number is split by range.
+   * - A short array is split by length.
+   * - An object is split on one property. An optional property is present or absent. A required one is split by its value or
+   * type.
    */
   #proveByCases(clause: Clause, goal: Part, parts: readonly Part[], path: string, depth: number, splits: number): boolean {
     if (splits >= SPLITS_MAX) return false;
@@ -257,6 +261,7 @@ export class Inclusion {
   #splitRange(clause: NumberClause, parts: readonly Part[]): SchemaObject[] {
     if (clause.integer && clause.max - clause.min < SPLIT_CASES_MAX)
       return Array.from({ length: clause.max - clause.min + 1 }, (_, i) => ({ const: clause.min + i }));
+    // Maps each bound to whether the cut lies just below it, so that the bound itself belongs to the upper half.
     const boundaries = new Map<number, boolean>();
     for (const part of parts) {
       for (const each of toClauses([part], this.#effort)) {
@@ -344,7 +349,8 @@ export class Inclusion {
     )
       return failWith(`exclusiveMaximum ${exclusiveMaximum}`);
     if (typeof multipleOf !== 'number') return null;
-    // The validator rounds when it tests fractional multiples, so only an identical fraction is certain.
+    // The validator tests fractional multiples with rounding, so divisibility is trusted only for integers. A fractional
+    // `multipleOf` must be identical.
     const divides = clause.multiples.some(
       (each) =>
         each === multipleOf || (Number.isSafeInteger(each) && Number.isSafeInteger(multipleOf) && each % multipleOf === 0),
@@ -388,6 +394,7 @@ export class Inclusion {
       return this.#matchesVerbatim(clause, goal, path, 'contains');
     const prefix = prefixItems as readonly JsonSchema[];
     const length = Math.max(prefix.length, prefixLength(clause));
+    // The last index, `length`, stands for all items after the prefix.
     for (let i = 0; i <= length && i < clause.max; i++) {
       const outer: Part = { schema: prefix[i] ?? (items as JsonSchema), of: goal.of };
       const inner = itemAt(clause, i);
@@ -489,8 +496,8 @@ export class Inclusion {
   }
 
   /**
-   * Whether every value of the clause's type that satisfies `rest` also satisfies `excluded`. Passing `SPLITS_MAX` disables case
-   * splits.
+   * Whether every value of the clause's type that satisfies `rest` also satisfies `excluded`. The proof starts at `SPLITS_MAX`,
+   * so that it makes no case splits.
    */
   #isCoveredBy(clause: Clause, rest: readonly Part[], excluded: Part): boolean {
     const plain = toClauses(rest, this.#effort).filter((each) => each.kind === clause.kind);
@@ -530,7 +537,10 @@ export class Inclusion {
 const texts = new WeakMap<object, string>();
 const TEXT_MAX = 20_000;
 
-/** A canonical text of the schema with its references inlined, or null if it is recursive or too large. */
+/**
+ * A text by which two schemas can be compared for equality, with references inlined and descriptions left out. Null if the schema
+ * is recursive or too large.
+ */
 function canonicalSchemaText({ schema, of }: Part): string | null {
   if (typeof schema === 'boolean') return String(schema);
   const known = texts.get(schema);
@@ -540,6 +550,7 @@ function canonicalSchemaText({ schema, of }: Part): string | null {
     size += 1;
     if (depth > 40 || size > 2000) throw new Undecided('recursive');
     if (Array.isArray(value)) return value.map((each) => expand(each, depth + 1));
+    // A prefix marks numbers (`n`), strings (`s`) and literal JSON (`j`), so that they cannot be confused.
     if (typeof value === 'number') return `n${value}`;
     if (typeof value === 'string') return `s${value}`;
     if (!isSchemaObject(value)) return value;

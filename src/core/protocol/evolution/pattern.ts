@@ -80,11 +80,11 @@ export type Inclusion =
   | { readonly answer: 'not known' };
 
 /**
- * Whether every string that all the `inner` languages accept is also in `outer`. It runs all the automata in parallel in a
- * breadth-first search, so the `example` of a `no` is a shortest one.
+ * Whether `outer` accepts every string that all the `inner` languages accept. It runs the automata in parallel in a breadth-first
+ * search, so the `example` of a `no` is a shortest one.
  *
- * A null `outer` is the empty language. Use it to find a string that all of `inner` accept: the answer is then `no` with that
- * string, or `yes` if there is none.
+ * A null `outer` is the empty language. The answer is then `no` with a string that all of `inner` accept, or `yes` if there is no
+ * such string.
  */
 export function stringsIncluded(inner: readonly Language[], outer: Language | null): Inclusion {
   const all = outer === null ? inner : [...inner, outer];
@@ -348,6 +348,7 @@ class PatternParser {
       return one(code);
     }
     if ('^$\\.*+?()[]{}|/'.includes(letter) && letter !== '') return one(letter.codePointAt(0)!);
+    // 45 is the code of "-".
     if (inClass && letter === '-') return one(45);
     throw new NotRegular(); // \b, backreferences, Unicode properties and so on
   }

@@ -1,12 +1,15 @@
 /**
- * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the compatibility checker. It produces
- * minimal documents, documents with every property, and documents that lie just outside the bounds of a second schema. The
- * subschemas of that second schema are called *hints*. The caller tests each candidate with the compiled validators. Generation
- * is deterministic.
+ * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the compatibility checker. The documents
+ * satisfy one schema (`inner`), and try to violate a second one (`outer`). They are minimal, or have every property, or lie just
+ * outside a bound of `outer`. The subschemas of `outer` that apply to the current value are called *hints*. The caller tests each
+ * candidate with the compiled validators. Generation is deterministic.
  *
  * The types come from `clauses.ts`. A `Part` is a subschema with the document (`of`) that resolves its references, and a list of
  * parts is their conjunction. A `Clause` is one alternative of a schema: a single value, or one JSON type with its bounds.
  * `Effort` is a step budget, which throws `Undecided` when it runs out.
+ *
+ * `stringsIncluded(a, b)` serves to find strings. Its answer `no` has an `example` that matches all the patterns `a` but not `b`,
+ * which may be null.
  */
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
 import {
@@ -30,8 +33,8 @@ import { compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } 
 
 const DEPTH_MAX = 6;
 /**
- * How many samples to keep for each nested value (`place`) and for the whole document. The checker tries `FEW` first, which finds
- * most counterexamples, and then `MANY`.
+ * How many samples to keep: `place` for each nested value, and `document` for the whole document. The checker tries `FEW` first,
+ * which finds most counterexamples, and then `MANY`.
  */
 export interface Size {
   readonly place: number;
@@ -140,7 +143,6 @@ export class Samples {
       case 'string':
         return boundaryStrings(clause, hintSchemas);
       case 'array':
-        // Generates arrays whose lengths are at or next to the length bounds of the clause and the hints.
         return this.#sampleArrays(clause, hints, hintSchemas, depth, limit);
       case 'object':
         return this.#sampleObjects(clause, hints, depth, limit);
@@ -154,6 +156,7 @@ export class Samples {
     depth: number,
     limit: number,
   ): unknown[] {
+    // Try the array lengths at and next to the length bounds of the clause and the hints.
     const lengths = new Set([clause.min, clause.min + 1, prefixLength(clause), prefixLength(clause) + 1]);
     if (clause.max !== Infinity) lengths.add(clause.max);
     for (const schema of hintSchemas) {
@@ -186,7 +189,8 @@ export class Samples {
       if (length < Math.max(0, clause.min) || length > Math.min(clause.max, ITEMS_MAX)) return false;
       return Array.from({ length }, (_, i) => i).every((i) => at(i).length > 0);
     });
-    // Cover every length once before varying the items.
+    // First make two arrays of each length, one with the first sample at every index and one with mixed samples. The next loop
+    // then varies one item at a time.
     for (const length of possible.toSorted((a, b) => a - b)) {
       const indexes = Array.from({ length }, (_, i) => i);
       out.push(
@@ -235,7 +239,7 @@ export class Samples {
       });
     }
     for (const pattern of patterns) {
-      // With a null second argument, `stringsIncluded` answers `no` and gives an example if some string matches the pattern.
+      // Add a property name that matches the pattern.
       const language = compilePattern(pattern);
       const found = language === null ? null : stringsIncluded([language], null);
       if (found?.answer === 'no') newNames = [...newNames, found.example];
@@ -264,6 +268,7 @@ export class Samples {
     const all = [...named, ...[...outerNames, ...newNames].filter((name) => !named.has(name))];
     const minimal = buildObject([...clause.required], (name) => valuesFor(name)[0]);
     if (minimal === null) return [];
+    // Add optional properties until the minimal object meets `minProperties`.
     let count = clause.required.size;
     for (const name of all) {
       if (count >= clause.min || Object.hasOwn(minimal, name) || valuesFor(name).length === 0) continue;

@@ -85,6 +85,7 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
   };
   reach(start, 0, null);
   for (let node = open.pop(); node !== undefined; node = open.pop()) {
+    // Skip a node whose state has since been reached more cheaply.
     if (best.get(node.key) !== node) continue;
     const isDone = isGoal(node.state);
     checkArgument('aStar', 'isGoal(state)', isDone, is.boolean);
@@ -101,7 +102,7 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
   return { found: false, reason: 'unreachable', expanded };
 }
 
-/** The constants named `a…` are validation rules for options and arguments. */
+/** The validation rule for `maxStates`. The other constants named `a…` are validation rules too. */
 export const aStateLimit: OptionRule = is.integer(1, STATES_MAX);
 export const aCost: OptionRule = is.number(0, MAGNITUDE_MAX);
 const aKey = is.rule('a string or a finite number', (key) => typeof key === 'string' || Number.isFinite(key));

@@ -24,7 +24,10 @@ export class LandmarkCut {
   /** By fact: the actions that require it, and those that add it. */
   readonly #actionsRequiring: number[][];
   readonly #actionsAdding: number[][];
-  /** By action: the cost that no landmark has used yet, and the most expensive precondition. */
+  /**
+   * By action: `#costs` is the part of its cost that no landmark has used yet, and `#supporters` is its most expensive
+   * precondition.
+   */
   #costs: number[] = [];
   readonly #supporters: Int32Array;
 
@@ -92,7 +95,10 @@ export class LandmarkCut {
     return zone;
   }
 
-  /** Finds the next landmark (the *cut*): the actions that lead from the facts reachable outside the goal zone into the zone. */
+  /**
+   * Finds the next landmark (the *cut*). It explores forwards from the start without entering the goal zone, and collects the
+   * actions that would enter it.
+   */
   #findCut(start: readonly number[], zone: ReadonlySet<number>): number[] {
     const cut: number[] = [];
     const beforeZone = new Set(start);

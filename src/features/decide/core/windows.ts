@@ -161,7 +161,7 @@ function advanceSequence<E>(rule: SequenceRule<E>, partial: Events, event: E, at
   };
 }
 
-/** Validation rules follow. A drawdown divides by the highest value, so its values must be positive. */
+/** The validation rule for the values of a `drawdown`, which divides by the highest value. The other validation rules follow. */
 const aPositiveValue = is.number(1e-50, 1e50);
 const aDuration = is.rule('a positive number of milliseconds', (value) => Number.isFinite(value) && (value as number) > 0);
 const aSequenceRule = is.shape<SequenceRule<unknown>>({

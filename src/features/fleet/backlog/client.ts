@@ -26,8 +26,8 @@ export interface QueueingConnection {
    */
   readonly connection: FleetConnection;
   /**
-   * Sends a message. `field` is the value of the contract's idempotency field, if it has one. If the fleet is down, the message
-   * is queued when `mayQueue` is true, and otherwise the send waits for the fleet.
+   * Sends a message. If the fleet is down, it queues the message when `mayQueue` is true, and otherwise waits for the fleet.
+   * `field` is the value of the contract's idempotency field in the data, if there is one.
    */
   send(request: SendRequest, how: { readonly field?: unknown; readonly mayQueue: boolean }): Promise<ClientReceipt>;
   close(): Promise<void>;
@@ -47,8 +47,9 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
   const exchange = nodes === null ? exchangeInHome(home, fleet) : nodes.exchange.bind(nodes);
   const summary = { name: fleet, pid: 0, accepts: [], outputs: [] };
   const noRetryConnection = new FleetConnection(summary, exchange, 0);
-  // Adds a message to the backlog, which is in the database for a cluster and in a local file for an embedded fleet. `readRecord`
-  // finds the cluster's address if one of its nodes has run in this state directory.
+  // Adds a message to the backlog, and returns false if its id is taken by a message with different data. A cluster's backlog is
+  // in its database, and an embedded fleet's is in a local file. Even without `store`, the fleet is a cluster if one of its nodes
+  // has left its address in this state directory (`readRecord`).
   const addToBacklog = async (message: QueuedMessage): Promise<boolean> => {
     if (nodes !== null) return nodes.queue(message);
     const record = readRecord(home, fleet);
@@ -68,6 +69,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
       const [request, now] = [withChosenId(original, field), Date.now()];
       if (!mayQueue) return connection.request<Receipt>(request);
       const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
+      // A delay becomes an absolute time, because it counts from now and not from when the fleet starts.
       const message = delayMs ? { ...rest, at: now + delayMs } : rest;
       const { type, data, key: _key, ...options } = message;
       // Validate here, because a fleet that is down cannot reject the message.

@@ -1,6 +1,7 @@
 /**
  * Moves the backlog (messages sent while the fleet was down) into the running fleet, in order. A message is *taken* once the
- * fleet has accepted it. Each message has a client-chosen id, so submitting one twice is harmless.
+ * fleet has accepted it. Each message has a client-chosen id, so submitting one twice is harmless. A *pass* submits batches until
+ * no message is pending.
  *
  * A message that the fleet rejects is *set aside*: its row stays in the backlog, with the error. Either the fleet refused it, or
  * it is a *conflict*, which means that another message has the same id or idempotency key but different data.
@@ -52,6 +53,7 @@ export class Intake {
     const poll = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
     const first = backlog.requeueRefused().then(poll, (error: unknown) => this.#warnOnce(error));
     void (async () => {
+      // After the first poll, poll every `POLL_MS` until `stopping` is aborted, which makes the sleep reject.
       for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await poll();
     })();
     if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);

@@ -25,8 +25,9 @@ export interface MessageLookupMethods extends Pick<Flow, 'result' | 'settled'> {
 export type BacklogAwareMethods = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
 
 /**
- * Returns the wrapped methods, and a `MessageAccess` that includes the backlog. A `MessageAccess` is the read interface behind
- * `describe` and `stream`, and `acceptedAccess` is the one for messages that the fleet has already accepted.
+ * Returns the wrapped methods, and a `MessageAccess` that includes the backlog. `MessageAccess` is the read interface behind
+ * `describe` and `stream`. Its `parts` returns a message's state at each agent that handles it. `acceptedAccess` sees only the
+ * messages that the fleet has accepted.
  */
 export function includingBacklog(
   flow: MessageLookupMethods,
@@ -44,7 +45,8 @@ export function includingBacklog(
       // The fleet may have accepted the message between the two lookups.
       return row === null ? acceptedAccess.parts(id) : backlogMessageParts(row, definition);
     },
-    // A queued message has no stream yet. Return an empty page once it has left the queue, or null if the reader stops first.
+    // A message in the backlog has no stream yet. Wait until it leaves the backlog, and then return an empty page of events.
+    // Return null if the reader stops first.
     read: (cursor, stop) =>
       cursor.partition === BACKLOG_PARTITION
         ? Promise.race([intake.waitUntilTaken(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
@@ -89,8 +91,8 @@ export function includingBacklog(
 }
 
 /**
- * Describes a backlog row as the fleet would describe a message: with one *part* for each agent that handles its contract
- * (`plan.takes`).
+ * Describes a backlog row as the fleet would describe a message, with one part for each agent that handles its contract
+ * (`plan.takes`). `isOffered` is true if the agent also returns a result for that contract.
  */
 async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
   const { id, type, attributes } = await row.message();

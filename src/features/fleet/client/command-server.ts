@@ -28,8 +28,10 @@ const ANSWER_MS = 2_000;
 const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page always has at least one
 
 /**
- * The fleet's methods that clients can call. `access` reads the status and streams of messages. `sendAfterBacklog` first submits
- * the messages that were queued while the fleet was down. `by` names the person on whose behalf a request is made.
+ * The fleet's methods that clients can call.
+ * - `access` reads the status and streams of messages.
+ * - `sendAfterBacklog` sends a message after those that were queued while the fleet was down.
+ * - `by` names the person on whose behalf a request is made.
  */
 interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
@@ -120,12 +122,14 @@ export class CommandServer {
         return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
+      // This case and the next two serve a named subscription to the fleet's outputs.
       case 'start':
         return log.start(request.name, request.from);
       case 'read':
         return limitPageSize(await log.read(request.after, request.wait));
       case 'acknowledge':
         return log.acknowledge(request.name, request.number);
+      // The fleet's feature flags.
       case 'flags':
       case 'flag':
         return answerFlags(this.#definition.flags, this.#flags, request);
@@ -153,7 +157,8 @@ export class CommandServer {
   }
 
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
-    // An empty `traceparent` keeps the message out of this process's active span, which is not the client's.
+    // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
+    // client's.
     const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request;
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
@@ -161,9 +166,10 @@ export class CommandServer {
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
-    // Choose the idempotency key. An explicit `key` wins. A message that has an id, or a value in its contract's idempotency
-    // field, needs no other key. Otherwise use the client's `defaultKey` or the token, so that a repeated request is not sent
-    // twice.
+    // Choose the idempotency key, so that a repeated request does not send the message twice:
+    // - An explicit `key` is used as it is.
+    // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.
+    // - Any other message gets the client's `defaultKey`, or else the request's token.
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
     const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
     const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };

@@ -135,7 +135,7 @@ export function createMeshClient(connection: FleetConnection): MeshClient {
 
 /**
  * Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. `queueing` is given for
- * `queueWhenDown`, and stores a message if the fleet is down and the send's `mayQueue` is true.
+ * `queueWhenDown`. Sends then go through it, so that it can store a message while the fleet is down.
  */
 export function createFleetClient(
   connection: FleetConnection,
@@ -166,6 +166,7 @@ export function createFleetClient(
     ...remoteUsers((request) => connection.request(request)),
     approvals: () => access.approvals(null),
     send: (contract, data, callOptions) => send(contract, data, callOptions, true) as never,
+    // A call is never queued (`mayQueue` is false), because its caller waits for the result anyway.
     call: async (contract, data, callOptions) => client.result<never>((await send(contract, data, callOptions, false)).id),
     async result(id, callOptions = {}) {
       checkArgument('result', 'id', id, aMessageId);

@@ -2,8 +2,9 @@
  * Sends requests to a fleet in another process. It finds the fleet's command socket in a state directory (`home`), and retries a
  * request while the fleet reloads or restarts.
  *
- * A socket is located from a file path. For an embedded fleet that is its store (`embeddedStore`). For a cluster it is the record
- * that a local node leaves in the state directory (`recordPath`). `FleetSummary.node` is set only for a cluster.
+ * `askSocket` finds a socket from the path of a file, which the code calls `store`. For an embedded fleet, that file is its
+ * database (`embeddedStore`). For a cluster, it is the file that a local node leaves in the state directory (`recordPath`).
+ * `FleetSummary.node` is set only for a cluster.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -82,8 +83,11 @@ export class FleetConnection {
    * unreachable.
    */
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
-    // Choose the concurrency limit by how long the request may block. A mesh request names its operation in `do`, and a stream
-    // read has `poll`.
+    // Choose the concurrency limit by how long the request may block:
+    // - `streams` for a read of streams, which has a `poll` field.
+    // - `waiting` for a request with `wait` set, or with one of the listed operations. A mesh request names its operation in
+    // `do`.
+    // - `quick` for the rest.
     const isLongPoll =
       'wait' in request
         ? request.wait

@@ -11,7 +11,7 @@ const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
 
 /** A contract's full type, such as `shop.intent.order.v1`, or its short name, `order`. */
 type ContractName<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
-/** Selects from the union `C` the contract with the name or type `N`. */
+/** Selects the contract whose name or type is `N` from the union `C`. */
 type ContractNamed<C extends Contract, N> = C extends unknown ? (N extends ContractName<C> ? C : never) : never;
 type Data<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
 type Result<C> = C extends Contract<unknown, infer R> ? R : never;

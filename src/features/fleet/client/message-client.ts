@@ -24,7 +24,8 @@ export type MessageState = { readonly id: string } & (
 export interface MessageOptions {
   readonly key?: string | undefined;
   /**
-   * The idempotency key. It is not used if `key` is given, or if the contract names a field of the data as its idempotency key.
+   * A fallback idempotency key, which makes a repeated request safe. It is used only if `key` is absent and the data has no
+   * idempotency field.
    */
   readonly token?: string;
   /** Anything with the W3C fields `traceparent` and `tracestate`. */
@@ -34,8 +35,8 @@ export interface MessageOptions {
 export class MessageClient {
   readonly fleet: string;
   /**
-   * The contracts that the fleet accepts as input or as an offer of work to its shards. Each is listed under its short name, or
-   * under its full type if two share a name, with dots replaced by underscores.
+   * The contracts that can be sent: the fleet's inputs, and those that its agents can be called with (`offer`). The key is the
+   * short name, or the full type if two contracts share a name. Dots in the key are replaced by underscores.
    */
   readonly contracts: ReadonlyMap<string, ListedContract>;
   readonly #connection: FleetConnection;

@@ -21,8 +21,8 @@ const POLL_MS = 1_000;
 const POLLS_MAX = 3;
 
 /**
- * The answer to a poll. A page is the next events of one stream, and `index` is the position of that stream's cursor in the
- * request.
+ * The answer to a poll. Each `page` has the next events of one stream, and `index` says which of the request's cursors it belongs
+ * to.
  */
 type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
 
@@ -78,6 +78,7 @@ export class AccessServer {
     stop.stop();
     clearTimeout(timer);
     this.#polls.delete(poll);
+    // A temporary failure of the partition fails the whole poll, instead of becoming one stream's error.
     for (const [, page] of pages) if ('error' in page && isTransientPartitionError(page.error)) throw decodeError(page.error);
     return takeBatch(pages);
   }
@@ -117,7 +118,8 @@ class StreamPolls {
 
   /**
    * Starts a poll for the queued reads. If `POLLS_MAX` polls are already in flight, the new poll replaces the one with the fewest
-   * reads and takes those reads over, so that idle streams never block an active stream. Reads that get no page are queued again.
+   * reads, and takes over its reads. That way a new read never has to wait for polls of idle streams. Reads that get no page are
+   * queued again.
    */
   async #poll(): Promise<void> {
     const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;

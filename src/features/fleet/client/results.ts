@@ -54,6 +54,7 @@ export async function endedResults(
   } finally {
     stop.abort(REQUEST_ENDED);
   }
+  // A temporary failure of the partition fails the whole request, instead of becoming a message's outcome.
   for (const [, outcome] of ended)
     if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
   return takeBatch(ended);
@@ -110,8 +111,9 @@ export class ResultWaiters {
       for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
     }
     this.#polls -= 1;
-    // If no message of this poll ended, they are probably all slow. Unless other ids are queued or no other poll is in flight,
-    // they wait to join the next poll. This keeps a poll free for new messages.
+    // The ids that have not ended are queued again. If none ended and no new id was queued, these messages are probably slow.
+    // They then wait for the next poll instead of starting their own, which keeps a poll free for new messages. If no other poll
+    // is in flight, they start one anyway.
     const areSlow = ended.size === 0 && this.#queuedIds.size <= ids.length;
     if (!areSlow || this.#polls === 0) void this.#poll();
   }

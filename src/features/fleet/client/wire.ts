@@ -29,8 +29,10 @@ export const INLINE_BYTES_MAX = 60_000;
 
 /**
  * A request from a client to a fleet. Every request is safe to repeat: if the caller gives no idempotency key, the fleet
- * recognizes a repeat by its `token`. `start`, `read` and `acknowledge` consume the fleet's numbered outputs, for the
- * subscription called `name`.
+ * recognizes a repeat by its `token`.
+ *
+ * Three operations serve a subscription to the fleet's numbered outputs. `start` opens the subscription `name`, `read` fetches
+ * the outputs after a number, and `acknowledge` stores the subscription's position.
  */
 export type FleetRequest =
   | AccessRequest

@@ -22,8 +22,8 @@ export async function checkDatabase(database: Database, onWarning: (detail: stri
  * Adds the node to the roster, where each node holds a lease that it keeps renewing. A conflicting node may have died before its
  * lease expired, so this function waits: it throws if that node renews its lease, and proceeds if the lease expires.
  *
- * A `session` is the id of one process lifetime of a node. `replaces` is the session of this node's previous process, which is
- * known to have ended.
+ * In the roster, `session` identifies one process of a node. `replaces` is the `session` of this node's previous process, whose
+ * entry is removed without waiting.
  */
 export async function enterRoster(
   database: Database,
@@ -41,8 +41,8 @@ export async function enterRoster(
       const roster = await readRoster(transaction, fleet.name);
       const skew = clockProblem(roster);
       if (skew !== null) throw new SkeinError('clock-skew', skew);
-      // `replaces` was read from the state directory. If that directory is a copy, the original's process may still be alive, so
-      // the machine and the directory's path must match too.
+      // Find the previous process's entry. `replaces` alone is not enough, because it was read from the state directory, which
+      // may be a copy of one whose node is still alive. So the machine and the directory's path must match too.
       const predecessor = roster.nodes.find(
         (one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home,
       );
@@ -52,6 +52,7 @@ export async function enterRoster(
         return error === null ? [] : [{ other, error }];
       });
       for (const { other, error } of conflicts) {
+        // A later expiry than at the last poll means that the other node has renewed its lease, so it is alive.
         if (other.expiresAt > (seenExpiries.get(other.session) ?? Infinity)) throw error;
         if (seenExpiries.size === 0)
           onWait(`waiting up to ${fleet.leaseMs / 1000} s to see whether the node ${other.name} has ended`);

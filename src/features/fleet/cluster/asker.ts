@@ -63,7 +63,7 @@ export class Asker {
     return this.#roster;
   }
 
-  /** Caches a roster, unless the cached one is newer. `askedAt` is the time at which a roster was read. */
+  /** Caches a roster, unless the cached one was read later (`askedAt`). */
   updateRoster(roster: Roster): Roster {
     if (roster.askedAt > this.#roster.askedAt) this.#roster = roster;
     this.#readError = null;
@@ -117,8 +117,8 @@ export class Asker {
   }
 
   /**
-   * Sends the request once. Returns null if it times out or the target moves to another node, since a paused or disconnected node
-   * would never reply.
+   * Sends the request once. A paused or disconnected node would never reply, so the roster is watched meanwhile. Returns null on
+   * a timeout, or if another process (`session`) now serves the target.
    */
   async #attempt(
     target: AskTarget,

@@ -76,6 +76,7 @@ async function checkNats({ nats, security }: CheckClusterOptions): Promise<Clust
 async function checkClock(database: Database): Promise<ClusterCheck> {
   const before = Date.now();
   const [row] = await database.query<{ now: number }>('SELECT (extract(epoch FROM clock_timestamp()) * 1000)::float8 AS now');
+  // The skew is 0 if the database's time lies within the query's round trip, and otherwise the distance from that interval.
   const skewMs = Math.max(0, before - row!.now) + Math.min(0, Date.now() - row!.now);
   return check('clock', clockProblem({ skewMs }), "this machine's clock agrees with PostgreSQL's");
 }

@@ -45,8 +45,8 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
     const cipher = (): Promise<Keyring | null> => Keyring.open(database, fleet.name, security.keySource);
     let connecting: Promise<Messenger> | null = null;
     let messenger: Messenger | null = null;
-    // Use the command socket if `node` is the process (`session`) recorded in `home`. Otherwise connect to NATS, where `openSeal`
-    // provides the key that encrypts requests.
+    // If the target node runs in `home`, use its command socket. The node's record in that directory names its process
+    // (`session`). Otherwise connect to NATS, where `openSeal` provides the key that encrypts requests.
     const transport: EnvelopeTransport = async (node, envelope, signal) => {
       if (home !== undefined && readRecord(home, fleet.name)?.session === node.session) {
         const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);

@@ -13,8 +13,8 @@ const POLL_MS = 50;
 /** What a halt did on one node: the work that it `stopped`, and the work that is `left` running. */
 interface Acknowledgement extends HaltResult {
   /**
-   * Null if the halt's scope matches something on the node. Otherwise the scope is unknown there, and this lists the scopes that
-   * do exist.
+   * Null if the halt's scope matches something on the node. Otherwise the scope may be mistyped, and this lists the scopes that
+   * do exist there.
    */
   readonly unknown: readonly string[] | null;
 }
@@ -29,9 +29,10 @@ export interface NodeAnswer extends Acknowledgement {
 }
 
 /**
- * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on this node. The node's local
- * halt log (`register`) holds copies of the cluster's orders (`followed`) under epochs of its own, and `hereOf` maps a cluster
- * epoch to the local one.
+ * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on this node.
+ *
+ * `register` is the node's local halt log. Its `followed` is a copy of the cluster's log. A cluster halt has a different epoch in
+ * the local log, which `hereOf` looks up.
  */
 export function createHaltAcknowledger(
   database: Queryable,

@@ -1,7 +1,9 @@
 /**
- * Caches large payloads (blobs) of a clustered fleet in local files. The policy gate is synchronous, so it can read blobs only
- * from the host's directory, not from the database. The host consults the gate as soon as the store reports a commit as durable.
- * The cache therefore delays that report until every blob that the commit refers to has a local copy. Unused copies are deleted.
+ * Caches the large payloads (blobs) of a clustered fleet in local files, for the policy gate. The gate is synchronous, so it
+ * cannot read a blob from the database.
+ *
+ * The host consults the gate as soon as the store reports a commit as durable. The cache therefore delays that report until the
+ * commit's blobs have local copies. Unused copies are deleted.
  */
 import { rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -47,7 +49,10 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   }, UNUSED_MS / 4).unref();
   closed.addEventListener('abort', () => (clearInterval(sweep), clear()), { once: true });
 
-  /** `whenCached` calls `done` once the blobs are cached. `queue` keeps these callbacks in order. */
+  /**
+   * `whenCached` calls `done` once the blobs are cached. Its callbacks are chained on `queue`, because the store must report
+   * commits in order.
+   */
   let queue: Promise<unknown> = Promise.resolve();
   const whenCached = (refs: readonly BlobRef[], done: () => void): void => {
     if (refs.length === 0 && pendingCallbacks === 0) return done();

@@ -14,8 +14,8 @@ import type { Queryable } from '../../../../runtime/postgres/index.ts';
 export class ClusterHaltLog {
   readonly database: Queryable;
   /**
-   * Who may sign before operators are named. The entry `ANY_KEY` is a wildcard. The other entry is not a real key but the
-   * database's random id, which distinguishes the logs of two clusters.
+   * Who may sign until operators are named. The wildcard `ANY_KEY` lets anyone sign as an operator. The second entry holds the
+   * database's random id in place of a key, so that the logs of two clusters can be told apart.
    */
   readonly firstAuthority: HaltAuthority;
 

@@ -71,7 +71,7 @@ export class HaltMirror {
     const { epoch } = log;
     if (epoch === this.#published) return;
     for (const { id, scope, level, by, reason, at } of localHalts(log)) {
-      // Skip halts that concern only this directory: those with a local scope, and those with an empty key, which stand in for a
+      // Skip halts that concern only this directory. These have a local scope, or no signer, which marks a halt that replaces a
       // damaged row of the log.
       if (isLocalScope(scope) || log.signerOf(haltEpoch(id)!).publicKey === '') continue;
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
@@ -92,8 +92,8 @@ export class HaltMirror {
   }
 
   /**
-   * Makes the local log follow the cluster's log from its start. Throws if the directory already follows a log that cannot be
-   * replaced.
+   * Makes the local log follow the cluster's log from its start. That can replace the log of another cluster. It throws if the
+   * directory follows the log of a single machine, or if the change does not take effect.
    */
   async #follow(): Promise<void> {
     const before = this.register.read().followed;

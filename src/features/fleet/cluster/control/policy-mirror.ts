@@ -34,8 +34,10 @@ export async function pullPolicy(database: Queryable, files: PolicyFiles): Promi
   const localFiles = files.shared();
   for (const { name, content } of rows) if (localFiles.get(name) !== content) files.putShared(name, content);
   for (const [index, record] of clusterActivations.entries())
+    // `appendPolicy` returns false if another process has appended first. The pull then starts over.
     if (index >= localActivations.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, index)))
       return pullPolicy(database, files);
+  // Verify the new activations. This throws if they are corrupt.
   if (clusterActivations.length > localActivations.length) activationsIn(files);
   return new Map(rows.map(({ name, content }) => [name, content]));
 }

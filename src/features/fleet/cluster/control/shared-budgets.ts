@@ -42,9 +42,11 @@ export class NodeBudgets {
   }
 
   /**
-   * Resolves with whether the reservations of all partitions together fit the budget, according to a reading that begins after
-   * this call. Each node commits its reservation before it calls this, so if two nodes reserve the same remaining amount, at
-   * least one of them sees both reservations. Resolves with false if no reading arrives in time.
+   * Checks that the reservations of all partitions together fit the budget, using a reading that begins after this call. Resolves
+   * with false if they do not, or if no reading arrives in time.
+   *
+   * Each node commits its reservation before it calls this. So if two nodes reserve the same remaining amount, at least one of
+   * them sees both reservations.
    */
   confirm(budgetName: string, limit: Budget): Promise<boolean> {
     const since = performance.now();
@@ -93,8 +95,11 @@ export class NodeBudgets {
 
   /**
    * Returns the time until which work under this budget must wait, or null if it may start. `wanted` is the amount that the work
-   * would reserve. If the last reading shows the budget exhausted, work waits for the next window. It waits for the next reading
-   * if the last one is stale, or if this node has since spent the remainder or its share of it.
+   * would reserve.
+   * - If the last reading shows the budget exhausted, work waits for the next window.
+   * - If the last reading is stale, work waits for the next reading.
+   * - It also waits for the next reading if too little is left after this node's spending since then, or if this node has spent
+   * its 1/N share.
    */
   #pausedUntil(budgetName: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
     const {

@@ -37,13 +37,16 @@ const START_MS = 30_000;
 type Health = Pick<RunningFleet, 'metrics' | 'readiness'>;
 
 export interface NodeControl extends NodePlugin {
-  /** Serves the node's metrics and readiness to `skein status` and `skein metrics`. Returns its argument. */
+  /**
+   * Publishes the fleet's metrics and readiness, so that the node can answer `skein status` and `skein metrics`. Returns its
+   * argument.
+   */
   readonly expose: (health: Health) => Health;
   /** Creates the fleet-wide budget view for a partition that is being opened. */
   readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets & Pick<NodeBudgets, 'confirm'>;
   /**
-   * Wraps a partition so that its policy gate can read large payloads from a local cache, and so that approvals are checked
-   * against the keys of the cluster's current operators.
+   * Wraps a partition before it is opened. Its policy gate can then read large payloads from a local cache, and its approvals are
+   * checked against the cluster's current operators.
    */
   readonly govern: (host: LeasedHost) => LeasedHost;
 }
@@ -68,8 +71,8 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     const revision = `${await policyRevision(heartbeatDatabase)} ${policyVersion(home)}`;
     if (revision !== mirroredRevision) await mirrorPolicy(database, new PolicyFiles(home));
     mirroredRevision = revision;
-    // The halt lease lasts a full lease period, whereas the node stops relying on its node lease somewhat earlier. In a database
-    // outage the partitions therefore close before the gate starts to deny their messages.
+    // The halt lease lasts the full `leaseMs`, which is longer than the node relies on its node lease. In a database outage, the
+    // partitions therefore close before the gate would start to deny their messages.
     lease.until = askedAt + fleet.leaseMs;
   };
   try {
@@ -94,6 +97,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     }
   });
   const hasFreshHaltLease = (): boolean => lease.until - performance.now() > fleet.leaseMs / 4;
+  // When the node lease is renewed, as after an outage, renew a nearly expired halt lease at once.
   const stopListening = node.onRenewed(() => void (hasFreshHaltLease() || renewing.wake()));
   const budgets = shareBudgets(node, stopping.signal);
   node.monitor({

@@ -41,8 +41,8 @@ export interface ClusterStatus {
   readonly partitions: readonly PartitionRow[];
   readonly halts: readonly HaltRow[];
   /**
-   * The regions that keep their partitions in a database of their own, which could not be read. The counts in `flow` exclude
-   * these regions. The budgets in `flow` include them, because spending is copied to the main database.
+   * The regions whose own database could not be read. Their partitions are missing from the counts in `flow`. Their spending is
+   * still included in the budgets, because it is copied to the main database.
    */
   readonly unreached: readonly UnreachedRegion[];
 }
