@@ -199,8 +199,8 @@ export class HaltLog {
    * Returns the percentage of work that may run in these scopes (`share`). While a staged resume is in progress, `names` is the
    * epoch of the halt being resumed, and otherwise it is null.
    *
-   * If several halts were resumed, only the latest resume counts. Thaws are ignored, because they go to 100% at once and would
-   * cut short the stages of another resume.
+   * If several halts were resumed, only the latest resume counts, because its stages also test the recovery from the earlier
+   * halts. Thaws are ignored, because they go to 100% at once and would cut short the stages of another resume.
    */
   stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
