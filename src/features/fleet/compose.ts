@@ -1,6 +1,6 @@
 /**
  * Translates a fleet definition into the options of a flow, the engine that runs it: the user's agents, the built-in system
- * agents, and the extra methods of a handler's context (memory, calls, mesh, flags). Does no I/O.
+ * agents, and the extra methods of a handler's context (memory, calls, mesh, feature flags). Does no I/O.
  */
 import { canonicalJson } from '../../core/kernel/index.ts';
 import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
@@ -36,8 +36,8 @@ export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'rea
 }
 
 /**
- * Returns the hooks that agents defined with `shard()` carry. Their `broker` creates the system agent that assigns requests to
- * the best bidder.
+ * Every agent that is defined with `shard()` has hooks in its `shard` property, and this returns them. The hook `broker` creates
+ * the system agent that assigns requests to the best bidder.
  */
 export function findShardSupport(agents: FleetDefinition['agents']): ShardSupport[] {
   return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
@@ -87,6 +87,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     ...(broker === undefined ? [] : [broker]),
     ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
   ];
+  // Besides the user's inputs, the flow accepts the current time for its schedules, and invalid records from its sources.
   const accepted = [
     ...inputs,
     ...(timetables.length > 0 ? [ClockReport] : []),
@@ -96,10 +97,13 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
     internals: {
       fleet: name,
+      // Every agent may emit `Learn`, the message behind `ctx.learn`, without declaring it.
       systemOutputs: [Learn],
+      // The fleet's own policy applies in addition to the active one.
       ...(policy === undefined ? {} : { restriction: policy }),
       extendContext(ctx, agent, beforeCommit) {
         const address = agentAddress(name, agent.name);
+        // A metered agent, such as a coding agent, looks up its memory here to pass it on to the programs that it starts.
         if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name, cluster });
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit),

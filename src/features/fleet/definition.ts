@@ -16,7 +16,8 @@ import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules/schedules.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
-const OFFERS_MAX = 32; // the most capabilities that a shard can offer; a fleet offers its contracts as one shard
+// A fleet offers its contracts to other processes as one shard, and a shard has at most this many capabilities.
+const OFFERS_MAX = 32;
 
 /**
  * Defines a fleet of durable agents that share a memory, a policy and a budget.
@@ -79,8 +80,9 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
   const isEmitted = (contract: Contract, except: object): boolean =>
     plans.some((one) => one !== except && includesContract(one.says, contract));
-  // An agent's `plan` lists the contracts that it receives (`takes`), emits (`says`) and answers calls of (`offers`). The fleet's
-  // inputs are the contracts that an agent receives and no other agent emits. Its outputs are those that no agent receives.
+  // Infer the fleet's inputs and outputs. An agent's `plan` lists the contracts that it receives (`takes`), that it emits
+  // (`says`), and for which it answers calls (`offers`). An input is a contract that an agent receives, unless it is offered or
+  // another agent emits it. An output is an emitted contract that no agent receives.
   const inferredInputs = plans.flatMap((plan) =>
     plan.takes.filter((one) => !isEmitted(one, plan) && !includesContract(offers, one)),
   );
@@ -100,6 +102,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     sources: sources.map(copyTopic),
     sinks: sinks.map(copyTopic),
     timetables,
+    // A shard's `goals` are the feature flags that its `bid` function reads.
     flags: [...new Set([...flags, ...shards.flatMap(({ goals }) => goals)])],
     policy,
     retention: shared.retention,

@@ -1,7 +1,7 @@
 /**
- * Hot reload. When a development server evaluates the user's module again, it opens a new definition of a fleet that this process
- * still runs. In the *handover* that follows, the old instance is drained and the new one takes its place. A *handle* is the
- * `RunningFleet` object that `open()` returns; existing handles switch to the new instance.
+ * Hot reload. When a development server reloads the source file that defines a fleet, that file calls `open()` again while the
+ * fleet is still running in this process. In the *handover* that follows, the old instance is drained and the new one takes its
+ * place. A *handle* is the `RunningFleet` object that `open()` returns; existing handles switch to the new instance.
  */
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
@@ -151,8 +151,8 @@ class ReloadableFleet {
   }
 
   /**
-   * Calls `use` with the current instance, after any handover in progress. If a later handover interrupts the call, it is retried
-   * on the new instance if `mayRepeat` returns true.
+   * Calls `use` with the current instance, after any handover in progress. If a later handover interrupts the call, `mayRepeat`
+   * decides whether to retry it on the new instance. Without `mayRepeat`, it is never retried.
    */
   #use<T>(use: (fleet: RunningFleet) => Promise<T>, mayRepeat?: (error: ClosedError) => boolean): Promise<T> {
     if (this.#handover !== null) return this.#handover.then(() => this.#use(use, mayRepeat));
@@ -170,10 +170,11 @@ class ReloadableFleet {
   }
 
   async #call(args: readonly unknown[]): Promise<unknown> {
-    // Hot reloads are likely only in development and under Next.js. Elsewhere, use the instance's own `call`, which is faster
-    // than `send` plus `result` but does not expose the message id that is needed to resume after a handover.
+    // To resume a call after a handover, its message id is needed, and only `send` followed by `result` exposes that id. The
+    // instance's own `call` is faster, so use it where hot reloads are unlikely: outside development and Next.js.
     if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
       const options = args[2];
+      // With an idempotency key or an id, repeating the call is always safe.
       const hasKey = typeof options === 'string' || (getField(options, 'key') ?? getField(options, 'id')) !== undefined;
       return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isInputRejected);
     }

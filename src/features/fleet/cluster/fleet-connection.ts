@@ -18,8 +18,8 @@ const IDLE_MS = 1000;
 const RETRY_MS = 200;
 
 /**
- * Connects, waiting up to `waitMs` for a node. The connection releases its resources whenever it is idle, so calling `close` is
- * optional.
+ * Connects to a cluster, waiting up to `waitMs` for a node. `reconnectMs` is how long to keep trying when nodes stop answering.
+ * The connection releases its resources whenever it is idle, so calling `close` is optional.
  */
 export async function connectToNodes(
   options: ConnectClusterOptions,
@@ -86,7 +86,7 @@ export class AnyNode {
     }
   }
 
-  /** Stores a message in the cluster's backlog, from which the fleet takes it when it is up again. It needs only PostgreSQL. */
+  /** Queues a message in PostgreSQL, where the fleet picks it up once it is running again. It needs no node. */
   async queue(message: QueuedMessage): Promise<boolean> {
     try {
       return await queueInCluster(await this.#acquire(), message);
@@ -142,6 +142,7 @@ export class AnyNode {
     if (up.length === 0)
       throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
     const { home } = this.#options;
+    // A node records its `session`, the id of its process lifetime, in its state directory.
     const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;
     const localNode = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
     const reachable = up.filter(({ name, nats }) => nats !== 'down' && name !== this.#unresponsiveNode);

@@ -23,6 +23,7 @@ import { indexInBackground } from '../search/indexer.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
 const CLOSING_MS = 5000;
+/** Pruning runs every tenth of the retention period, clamped to this range. */
 const RETENTION_MS = { min: 1000, max: 3_600_000 } as const;
 
 /**

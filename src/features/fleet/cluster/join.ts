@@ -23,6 +23,7 @@ import { withNatsSecurity } from './security/transport.ts';
 import { ensureFleetSettings } from './settings.ts';
 
 const ASK_AGAIN_MS = 250;
+/** The lower bound of the query timeout on the connection that renews the node's lease. */
 const RENEWAL_MS_MIN = 2000;
 
 export interface JoinOptions extends ClusterOptions {
@@ -74,6 +75,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
+    // The node renews its lease over a dedicated connection, so that commits cannot delay the renewal.
     const heartbeatDatabase = closeLater(
       await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }),
     );

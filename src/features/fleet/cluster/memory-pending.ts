@@ -35,6 +35,7 @@ export class PendingRows implements RequestStore {
     [this.#database, this.#fleet, this.#cipher, this.#giveUp] = [database, fleet, cipher, giveUp];
   }
 
+  /** Returns the pending requests of another partition of the same fleet. */
   of(partition: string): PendingRows {
     return new PendingRows(this.#database, this.#fleet, this.#cipher, this.#giveUp, partition);
   }
@@ -79,7 +80,8 @@ export class PendingRows implements RequestStore {
   async adopt(home: string): Promise<void> {
     const files = new PendingLearns(home, this.#fleet);
     for (const file of await files.list()) {
-      // Import only complete request files, which are named by a SHA-256 key. Other files are just deleted.
+      // A complete request file is named exactly by its key, a SHA-256 hash, and `version` is the file's name. Any other file,
+      // such as the temporary file of an interrupted write, is just deleted.
       if (file.version === file.key && /^[0-9a-f]{64}$/.test(file.key)) await this.put(file.key, await files.get(file.key));
       await files.discard(file);
     }

@@ -3,7 +3,8 @@
  * - `memory_row`: the signed operations of all replicas. Each write gives a row the next version number, so a replica can read
  * everything after a version.
  * - `memory_head`: one row per fleet, with the latest version number and a random id that identifies this store.
- * - `memory_claim`: for each unique key, the id of the one memory entry that has claimed it.
+ * - `memory_claim`: the *claims*. Each maps an idempotency key to the id of the entry that was learned under it, so that a
+ * request repeated on another node creates no second entry.
  * - `memory_pending`: the requests of `ctx.learn` that are not yet written to the memory.
  */
 import { randomUUID } from 'node:crypto';
@@ -30,9 +31,11 @@ const READ = `
   WHERE head.fleet = $1 ORDER BY found.version`;
 
 /**
- * Writes rows and claims, all or nothing. Nothing is written if a row's stored version differs from `expected`, or if a key is
- * already claimed. A row with null `bytes` is deleted. Run it with the `memory_head` row locked, so that versions become visible
- * in order.
+ * Writes rows and claims, all or nothing. Nothing is written if a row's stored version differs from `expected` (0 for a new row),
+ * or if one of the idempotency keys already has a claim. A row with null `bytes` is deleted. Run it with the `memory_head` row
+ * locked, so that versions become visible in order.
+ *
+ * $2 to $4 are the rows' keys, expected versions and bytes. $5 and $6 are the claims' idempotency keys and entry ids.
  */
 const WRITE = `
   WITH given AS (
@@ -87,12 +90,14 @@ export class PostgresRows implements SharedRows {
       byteaArray(rows.map(({ bytes }) => bytes)),
     ];
     return this.#database.transaction(async (transaction) => {
+      // Lock the head row. The write is refused if the store's id differs, or if `version` is given and is not the latest.
       const lock = 'SELECT FROM skein.memory_head WHERE fleet = $1 AND id = $2 AND version = coalesce($3, version) FOR UPDATE';
       if ((await transaction.query(lock, [this.#fleet, id, version])).length === 0) return false;
       return (await transaction.query(WRITE, [this.#fleet, ...columns, [...claims.keys()], [...claims.values()]])).length > 0;
     });
   }
 
+  /** Returns the id of the entry that was learned under an idempotency key, or null. */
   async claimed(key: string): Promise<string | null> {
     const query = 'SELECT memory FROM skein.memory_claim WHERE fleet = $1 AND key = $2';
     return (await this.#database.query<{ memory: string }>(query, [this.#fleet, key]))[0]?.memory ?? null;

@@ -24,8 +24,9 @@ export interface ClusterMemory extends RecallStore, NodePlugin {
   open(options?: { readonly region?: string }): Promise<Memory>;
   metrics(): Readonly<Record<string, number>>;
   /**
-   * The memory as one partition's handlers use it. Its `of` picks the regional or the fleet-wide memory for an agent, and its
-   * `sweep` deletes the stored `ctx.learn` requests that are no longer needed.
+   * The memory as one partition's handlers use it. In the result, `of(agent)` returns the regional memory for an agent that is
+   * placed in this node's region, and otherwise the fleet-wide one. `sweep` starts deleting the stored `ctx.learn` requests that
+   * will never be learned.
    */
   ofPartition(name: string): PartitionMemory;
   /** The replica of the fleet-wide memory, followed by the replica of the region's memory if the node has one. */
@@ -118,7 +119,8 @@ async function startReplica(
     search: (request, caller) =>
       retryDuringOutage(async () => {
         const ids = await replica.search(request, caller);
-        // Store the results' operations first: after a failover, another node must be able to read these ids.
+        // Write the operations behind these results to PostgreSQL first. After a failover, another node must be able to read the
+        // ids.
         await opened.flushStore();
         return ids;
       }, caller.signal),
@@ -168,6 +170,7 @@ async function createReplica(parts: {
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
+  // `isAuthoritative` makes every read and write wait for the database. `unlearned` lists the texts that are still pending.
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;

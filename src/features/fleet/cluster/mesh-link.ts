@@ -1,7 +1,7 @@
 /**
- * Connects a cluster node to the mesh, which runs coordinated actions and gathers across a fleet's members. Each node runs a
- * sector coordinator for its own members, and one elected node also runs the root, which coordinates the sectors. This file
- * carries their protocol messages (*frames*), and runs the root while this node has the root lease.
+ * Connects a cluster node to the fleet's mesh. Each node coordinates its own members, which form a sector, and one elected node
+ * also runs the root, which coordinates the sectors. This file carries the protocol messages (*frames*) between sectors and root,
+ * and runs the root while this node has the root lease.
  *
  * The *root lease* is a database row that names the elected node. Its `term` increases with each election. It is separate from
  * the node's own lease (`hasLease`), which keeps the node in the cluster. A `session` is the id of one process lifetime of a
@@ -24,7 +24,7 @@ import type { Labels } from './options.ts';
 import { isLive } from './roster.ts';
 import type { NodeInfo } from './types.ts';
 
-// The minimum retention of an operation, so that a repeated idempotency key does not run again.
+// The least time for which a finished operation is kept, so that a repeat with the same idempotency key does not run again.
 const RETENTION_MS_MIN = 24 * 3_600_000;
 const CLOSING_MS = 1000; // how long `close` waits for the last ledger entries; the next root writes any that remain
 const PRUNE_EVERY_MS = 600_000;
@@ -81,15 +81,15 @@ export class ClusterMeshLink implements MeshLink {
     if (this.#rootLease !== null) this.#post(this.#rootLease.session, { to: 'root', frame });
   }
 
+  /** Stores the missing parts of an operation that this node runs without the root, and returns all its stored parts. */
   async store(id: string, records: OperationRecords): Promise<OperationRecords> {
     await this.#starting;
     return this.#started!.tables.store(id, records, null);
   }
 
   /**
-   * Stores the sector's record of quarantined members, which are excluded from operations, and adds `entry` to the ledger. The
-   * ledger belongs to the first partition. This method does not wait for the entry, so that quarantining works while that
-   * partition has no node.
+   * Stores the sector's record of quarantined members, which are excluded from operations, and adds `entry` to the ledger of the
+   * first partition. It does not wait for that entry, so that quarantining works even while no node owns that partition.
    */
   async storeSector(record: SectorRecord, entry: Json): Promise<void> {
     const key = await this.#started!.tables.storeSector(this.node, record);
@@ -132,8 +132,10 @@ export class ClusterMeshLink implements MeshLink {
   }
 
   /**
-   * Runs one round of the election. It stops this node's root if that is out of date, claims a free root lease if this node is a
-   * candidate, and gives the lease up if it no longer is. It then notifies the sector if the root has changed.
+   * Runs one round of the election:
+   * 1. Stops this node's root if the node is no longer a candidate, or if the root lease has another term.
+   * 2. If no root runs here and the root lease is free or names this node, a candidate claims it and any other node gives it up.
+   * 3. Tells this node's sector if the root has changed.
    */
   async #runElection(): Promise<void> {
     const [node, { tables, handlers }] = [this.#node, this.#started!];
@@ -205,7 +207,9 @@ export class ClusterMeshLink implements MeshLink {
     if (this.#root?.isRunning !== true) return;
     const { tables } = this.#started!;
     for (const id of await tables.unrecorded()) {
+      // With nothing to write, `store` only reads the operation.
       const records = await tables.store(id, {}, null);
+      // An operation gets three ledger entries: its begin, its decision and its result.
       for (const part of OPERATION_PARTS)
         await appendToLedger(
           this.#node,

@@ -15,7 +15,8 @@ import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import { OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { ClusterNode } from './types.ts';
 
-// `key` is a hash of the operation's id, which may be any string. `conductor` is the session of the node that runs a local operation.
+// In `mesh_operation`, `key` is a hash of the operation's id, because the id may be any string. `conductor` is the session of the
+// node that runs a local operation, and `recorded` is set once the operation is in the ledger.
 const MIGRATIONS = [
   `CREATE TABLE skein.mesh_root (fleet text PRIMARY KEY, term integer NOT NULL, session text);
   CREATE TABLE skein.mesh_operation (
@@ -35,14 +36,15 @@ const SECTOR_MIGRATIONS = [
 ];
 
 /**
- * Writes a node's sector record, only if the writing session is alive and has not stored a higher revision. So neither a former
- * process of the node nor a delayed write can replace a later record.
+ * Writes a node's quarantines. The writing session must be alive, so that a former process of the node cannot replace a later
+ * record. It also must not have stored a higher revision, so that a delayed write cannot either.
  */
 const WRITE_SECTOR = `
   INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAliveSql('$3')}
   ON CONFLICT (fleet, node) DO UPDATE SET session = $3, revision = $4, record = $5 WHERE s.session <> $3 OR s.revision <= $4
   RETURNING revision`;
 
+/** Takes the root lease under a new term, unless another live session has it. */
 const CLAIM = `
   INSERT INTO skein.mesh_root AS r VALUES ($1, 1, $2)
   ON CONFLICT (fleet) DO UPDATE SET term = r.term + 1, session = $2 WHERE r.session = $2 OR NOT ${isAliveSql('r.session')}

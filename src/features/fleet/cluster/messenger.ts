@@ -1,6 +1,6 @@
 /**
  * Carries requests and one-way messages (posts) between the processes of a cluster over NATS. Every message is sealed, that is,
- * encrypted and authenticated. A process is addressed by its session id.
+ * encrypted and authenticated. A process is addressed by its `session`, the id of that process's lifetime.
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';

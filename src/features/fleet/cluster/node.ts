@@ -19,6 +19,7 @@ import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
 import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
 
+/** The timeout of a `wake` request, which asks another node to renew its lease and read the roster now. */
 const WAKE_MS = 1000;
 
 export interface NodeParts {
@@ -211,7 +212,7 @@ export class Node implements ClusterNode {
     ];
   }
 
-  /** The problems that do not stop this node from working, including the hosts that no node accepts (`unplaced`). */
+  /** The problems that do not stop this node from working. They include the hosts that no node is willing to own (`unplaced`). */
   degraded(): string[] {
     const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${errorMessage(error)}`);
     return [
@@ -331,6 +332,7 @@ export function initialNodeEntry(
     home,
     pid: process.pid,
     nats,
+    // Tells other nodes that this release supports partitions that are added after the fleet was created.
     seesAddedPartitions: true,
     accepts: [],
     refuses: {},

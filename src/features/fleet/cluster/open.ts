@@ -68,6 +68,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const regions = addPlugin(await startRegions(node, definition, openOptions));
       addPlugin(await startHistory(node, definition.retention, regions.stores));
       const control = addPlugin(await startControl(node));
+      // Subject the memory's embedding calls to the fleet's halts and budget.
       const limitedDefinition = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
       const memory = addPlugin(await startMemory(node, limitedDefinition, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
@@ -79,6 +80,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         budgets: control.budgets,
         connect,
       };
+      // `ofFirst` gives the first partition the actor and the command that write the mesh's ledger entries.
       const partitions = addPlugin(await startPartitions(node, definition, { ...services, mesh, ofFirst: MESH_LEDGER }));
       const { hosts, flow, local, log, flags, access } = partitions;
       calls.resolve(partitions.calls);
@@ -106,11 +108,14 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
       if ((await node.cipher()) !== null)
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
+      // Offer to own the partitions. `govern` adds what their policy checks need, and `place` selects their region's database.
       await node.hold(hosts.map(control.govern).map(regions.place));
+      // If any contract identifies an end user, apply the erasures that this node has missed.
       if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
+      // `expose` serves these functions to `skein status` and `skein metrics`, and returns them.
       const health = control.expose({
         metrics: async () =>
           (await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +

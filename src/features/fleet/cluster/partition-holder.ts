@@ -18,8 +18,10 @@ import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
 
 const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
 /**
- * How long, in lease periods, a node waits before it tries a host again. `failed` applies if the host failed while running, and
- * `refused` if the node could not open it. `unowned` caps both waits while no other node has taken the host.
+ * How long, in lease periods, a node waits before it tries a host again:
+ * - `failed`: after the host failed while running.
+ * - `refused`: after this node could not open the host.
+ * - `unowned`: the cap on either wait while no other node has taken the host.
  */
 const RETRY_LEASE_PERIODS = { failed: 1, refused: 60, unowned: 2 };
 
@@ -77,10 +79,7 @@ export class PartitionHolder {
     return this.#isLeaving;
   }
 
-  /**
-   * The hosts that this node accepts, and its reasons for refusing the others. They are published in its row of the roster of
-   * nodes.
-   */
+  /** The hosts that this node is willing to own, and its reasons for refusing the others. Both are published in the roster. */
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
@@ -141,7 +140,7 @@ export class PartitionHolder {
           held.tenancy.drain(HANDOVER_MS);
         }
       } else if (isAssignedHere && !this.#isLeaving && !this.#refusals.has(host)) {
-        // A released lease is free at once. An expired lease, which still names a session, is free only after the delay above.
+        // A released lease is free at once. An expired lease, which still names a session, is free only after `#noTakeoverUntil`.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeasedHere || isFree) this.#acquire(host);
       } else if (isLeasedHere) void this.#release(host);

@@ -22,7 +22,7 @@ export interface Roster extends ClusterView {
 
 /**
  * How the previous owner left a host. `wasAbandoned` means that it did not release the lease. `wasIsolating` means that it was
- * running messages in isolation, to find one that crashes the process.
+ * running a handler in isolation, because that handler's message is suspected of crashing the process.
  */
 export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
@@ -90,7 +90,7 @@ export async function forgetDeadNodes(database: Queryable, fleet: string): Promi
   ]);
 }
 
-/** The host leases of one session. */
+/** Acquires and releases the leases of hosts on behalf of one session. */
 export class Leases {
   readonly #database: Queryable;
   readonly #key: readonly [fleet: string, session: string];

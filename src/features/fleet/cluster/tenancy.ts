@@ -29,7 +29,10 @@ export interface TenancyOptions {
   readonly fleet: string;
   readonly leases: Leases;
   hasLease(): boolean;
-  /** Runs `task` under a mutex that all tenancies of this node share, so that only one `isolate` call runs at a time. */
+  /**
+   * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running two handlers that are
+   * suspected of crashing the process at the same time; see `#createHostLease`.
+   */
   inTurn<T>(task: () => Promise<T>): Promise<T>;
   onOpened(host: string): void;
   onNotice(detail: string): void;
@@ -109,8 +112,10 @@ export class Tenancy {
   }
 
   /**
-   * Builds the `HostLease` through which the open host uses its lease. Its `isolate` runs a handler that is suspected of crashing
-   * the process. It sets a flag on the lease meanwhile, so that after a crash the next owner knows which host was responsible.
+   * Builds the `HostLease` through which the open host uses its lease.
+   *
+   * Its `isolate` method runs a handler that is suspected of crashing the process. While the handler runs, the lease is marked in
+   * the database, so that after a crash the next owner knows that this host was responsible.
    */
   #createHostLease(previousOwner: PreviousOwnerState): HostLease {
     const options = this.#options;

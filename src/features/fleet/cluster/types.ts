@@ -74,7 +74,10 @@ export interface AskOptions {
   readonly signal?: AbortSignal;
 }
 
-/** A connection to a cluster. Every node is one, and the CLI and `connectFleet` use one that takes no leases. */
+/**
+ * A connection to a cluster. A node is one (see `ClusterNode`). The CLI and `connectFleet` use a plain link, which takes no
+ * leases.
+ */
 export interface ClusterLink {
   readonly database: Database;
   readonly fleet: FleetSettings;
@@ -147,9 +150,10 @@ export interface LeasedHost {
   /** Only a node with all of these labels may own it. */
   readonly labels?: Labels;
   /**
-   * Opens the host. Called each time this node gets the lease. If it throws an error with the code `busy`, it is retried. The
-   * node reports any other error and leaves the host to other nodes, so throw such an error if this version of the code cannot
-   * load the stored data.
+   * Opens the host. Called each time this node gets the lease.
+   *
+   * An error with the code `busy` is retried. After any other error the node reports it and leaves the host to other nodes. Throw
+   * such an error if this version of the code cannot load the stored data.
    */
   open(lease: HostLease): Promise<HeldHost>;
 }

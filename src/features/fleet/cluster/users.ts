@@ -27,8 +27,8 @@ export function startUsers(
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
   const jobs = new Jobs();
-  // Runs a task on a node as a job, which may be long: `runJob` repeats the request until the job has finished and returned its
-  // result. Each answer's `slice` is one such reply.
+  // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as a background job, and
+  // `runJob` repeats the request until it has the result. `slice` is the node's reply to one such request.
   const askNode = (name: string, task: NodeTask): Promise<unknown> =>
     runJob(async (job) => {
       const answer = await node.ask({ node: name }, { verb: 'user', task, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
@@ -37,7 +37,7 @@ export function startUsers(
     });
   const rejectAsDown = (): Promise<never> =>
     Promise.reject(new Error('it is down, and erases its own files when it next starts'));
-  // The holders as of now. The task of a dead node is rejected.
+  // Lists the current holders. Asking a dead node fails at once.
   const holders = async (): Promise<Holders> => ({
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({
@@ -60,9 +60,12 @@ export function startUsers(
     close,
     methods: userMethods(holders),
     /**
-     * Brings this node's erasures in line with the cluster's, in two steps. First, it finds the erasures that happened while this
-     * node was down, and deletes the local log of policy decisions up to their time. Second, it repeats the erasures that this
-     * node has on record but the database has lost, as after a restore. The node's memory replica catches up by itself.
+     * Brings this node's erasures in line with the cluster's, in two steps:
+     * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
+     * time.
+     * 2. It repeats the erasures that this node has on record but the database has lost, as after a restore.
+     *
+     * The node's memory replica catches up by itself.
      */
     async catchUp() {
       const warn = (detail: string): void => node.report('warn', detail);

@@ -1,6 +1,7 @@
 /**
  * The `FleetBackend` for an embedded fleet, which runs in one process and stores its data in the state directory (`home`). It
- * opens the fleet's host, its memory and shard if it uses them, and starts its schedules.
+ * opens the fleet's host and starts its schedules. If the fleet uses them, it also opens its memory, and the shard through which
+ * it exchanges calls with other processes.
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -36,13 +37,14 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const { definition, how: openOptions, telemetry, stopping, onFailed } = context;
   const [{ name }, { home }] = [definition, openOptions];
   refuseClusterUse(name, home, openOptions);
-  // Fail early if the fleet is already running. Opening the flow's store would fail too, but only after a wait for the memory's
-  // store.
+  // Fail early if the fleet is already running. Opening the flow's store would detect that too, but only after a wait for the
+  // memory's store, which is opened first.
   const runningFleet = await findFleet(home, name, 0).catch(() => null);
   if (runningFleet !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${runningFleet.pid}`);
 
   const directory = partitionDirectory(home, name, 0);
   setUpEncryption(definition, home, openOptions.security?.keySource);
+  // Encrypt the data that was stored before encryption was turned on.
   if (hasPlainText(directory))
     for (const leftover of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
       process.emitWarning(`the fleet ${name} is encrypted, but ${leftover}`, 'SkeinWarning');
@@ -95,6 +97,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       );
       opened = flow;
       stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
+      // In the background, delete the stored `ctx.learn` requests that will never be learned.
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
       await finishErasures(directory, holders, warn);
       await shard.serveOffers();
@@ -154,6 +157,7 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
  * must not start a second, empty fleet beside the cluster.
  */
 function refuseClusterUse(name: string, home: string, openOptions: OpenFleetOptions): void {
+  // `keySource` is the only security option that an embedded fleet accepts.
   const { keySource: _, ...security } = openOptions.security ?? {};
   const given: Readonly<Record<string, unknown>> = { ...openOptions, security: Object.keys(security)[0] };
   const option = Object.keys(CLUSTER_RULES).find((key) => given[key] !== undefined);

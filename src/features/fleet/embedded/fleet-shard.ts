@@ -110,6 +110,7 @@ export class FleetShard implements RemoteCalls {
       name: shardName(name),
       offers: offers.map((contract) => offer(contract, (request, work) => this.#serve(contract, request, work))),
       concurrency: SERVED_MAX,
+      // Turns autoscaling off, so that no extra shards are started.
       growth: { helpersMax: 0 },
       haltScopes: [`agent/${name}`],
       ...(retention === undefined ? {} : { retention }),
@@ -143,6 +144,7 @@ export class FleetShard implements RemoteCalls {
       ({ id } = await flow.send(
         contract,
         request,
+        // An empty `traceparent` starts a new trace instead of continuing the active span.
         { key: `shard/${idempotencyKey}`, traceparent: '', user: userOfCaller(caller) },
         cause,
       ));
@@ -166,7 +168,7 @@ function callerName(agent: string, user: string | undefined): string {
   return named.length <= CALLER_CHARS_MAX ? named : callerName(agent, `user-${userHash(user)}`);
 }
 
-/** Finds the users of all shard requests in a stored text, by the marker that `callerName` adds. */
+/** Returns the end users that a stored text names in caller addresses, by searching for the marker that `callerName` adds. */
 export function usersOfCallers(text: string): string[] {
   return (text.match(new RegExp(`${USER_MARK}[\\w-]+`, 'g')) ?? []).flatMap((caller) => userOfCaller(caller) ?? []);
 }

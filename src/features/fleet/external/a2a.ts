@@ -28,6 +28,7 @@ import {
 
 const POLL_MS = { first: 50, max: 2000 } as const;
 const CANCEL_MS = 2000;
+/** Matches the names of the SDK's errors that a retry cannot fix. */
 const FINAL_ERRORS =
   /^(RequestMalformed|ContentTypeNotSupported|UnsupportedOperation|VersionNotSupported|ExtensionSupportRequired)/;
 
@@ -75,7 +76,7 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   });
 }
 
-/** Task cancellations in flight, by agent. A closing fleet waits for them. */
+/** The requests to cancel a remote task that are still in flight, for each local agent. A closing fleet waits for them. */
 const cancelling = new WeakMap<AgentContext['runtime'], Set<Promise<unknown>>>();
 
 class RemoteAgent {

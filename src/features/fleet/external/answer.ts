@@ -21,8 +21,8 @@ const EXCERPT_CHARS_MAX = 500;
 export type ExternalHandler = <State, Result>(data: unknown, ctx: AgentContext<State>) => Promise<Result>;
 
 /**
- * Types a function as an external handler. `handle` must be an async function, which gives the agent the default concurrency for
- * slow work.
+ * Casts a function to an external handler. `handle` must be declared `async`, because that is how an agent is recognised as slow
+ * work and gets the default concurrency for it.
  */
 export function external(handle: (data: unknown, ctx: AgentContext) => Promise<unknown>): ExternalHandler {
   return handle as ExternalHandler;
@@ -85,9 +85,10 @@ export function parseAnswer(label: string, bytes: Uint8Array): unknown {
 }
 
 /**
- * Applies the program's answer. If the message is a call of a contract that the agent offers, the answer is returned as the
- * call's result. Otherwise the answer is emitted. An agent with one output contract emits it as that contract's data. With
- * several, the answer must be one or more `{ contract, data }` objects.
+ * Applies the program's answer, in one of three ways:
+ * - If the message is a call, the answer is returned as the call's result.
+ * - Otherwise, if the agent has one output contract, the answer is emitted as that contract's data.
+ * - With several output contracts, the answer must be one or more `{ contract, data }` objects, which are emitted.
  */
 export function applyAnswer(label: string, answer: unknown, ctx: AgentContext): unknown {
   if (expectedResultSchema(ctx) !== null) return checkResult(label, answer, ctx);

@@ -3,9 +3,11 @@
  * lines in order. A line is either a notification (`emit`, `done`, ...) or a request (`step`, `sleep`, `call`, ...). A request
  * starts the corresponding *operation* on the handler's context, and is answered with a `reply` line.
  *
- * A worker marks a request as `sequential` if a replay can identify it by its position in the handler instead of by its name. A
- * *concurrent* worker keeps running other branches of its handler while it has unanswered requests. The flow engine *suspends* an
- * attempt that is only waiting, and later replays it.
+ * The flow engine *suspends* an attempt that is only waiting, and later replays it. A replay must match each operation with its
+ * stored result, either by its position in the handler or by its name. The worker marks a request as `sequential` to choose
+ * matching by position.
+ *
+ * A *concurrent* worker keeps running other branches of its handler while it has unanswered requests.
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -66,9 +68,9 @@ export class WorkerAttempt {
   /**
    * Sends the message to the worker, and settles with what the worker's handler returns or throws.
    *
-   * On a replay, the engine must match each operation with its stored result. It matches by position if the operation starts in
-   * code that the handler directly awaits, such as this method, and otherwise by name. Sequential requests are therefore started
-   * in this method's loop, and all other requests from a callback.
+   * The engine chooses how to match an operation by where it starts. An operation is matched by position if it starts in code
+   * that the handler directly awaits, such as this method, and otherwise by name. Sequential requests are therefore started in
+   * this method's loop, and all other requests from a callback.
    */
   async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
@@ -144,14 +146,17 @@ export class WorkerAttempt {
   #spend(line: Line): void {
     const spend = (): void =>
       this.#ctx.spend(pickFields(line, 'tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider'));
+    // If the line belongs to a running step, report the cost in that step's async context, so that it is attributed to the step.
     const run = this.#steps.find(line);
     if (run == null) spend();
     else run.within(spend);
   }
 
   /**
-   * Validates a request, and starts it or queues it until `flush`. A request that is not sequential starts from a callback, and
-   * the returned promise then resolves once it has started.
+   * Validates a request and schedules it:
+   * - A sequential request of a concurrent worker waits for the next `flush`.
+   * - Any other sequential request starts now.
+   * - A request that is not sequential starts from a callback. The returned promise resolves once it has started.
    */
   #accept(line: Line): Promise<void> | undefined {
     const { request } = line;

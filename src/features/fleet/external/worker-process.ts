@@ -94,6 +94,7 @@ export class WorkerProcess {
   #read(chunk: Buffer): void {
     for (const text of this.#framer.push(chunk)) {
       if (this.#violation !== null) return;
+      // The framer yields null for a line that is too long.
       if (text === null) this.#kill(`it wrote a line of more than ${LINE_BYTES_MAX} bytes`);
       else if (text.trim() !== '') this.#route(text);
     }

@@ -75,8 +75,9 @@ export async function readConversation(
 }
 
 /**
- * Joins the stream chunks of the step at `position` in its handler. Each entry is a pair of a step's position (null outside
- * steps) and a chunk. An entry without a chunk resets the text, as when the step is retried.
+ * Joins the stream chunks of the step at `position` in its handler. Each entry pairs the position of the step that wrote it (null
+ * outside steps) with a chunk. A string chunk is answer text, and an object's `delta` is reasoning. An entry without a chunk
+ * resets the text, as when the step is retried.
  */
 function streamedParts(entries: readonly StreamEntry[], position: number): ModelPart[] {
   const parts: { readonly type: 'text' | 'reasoning'; text: string }[] = [];

@@ -2,13 +2,11 @@
  * Builds the timeline of a message, for `skein explain` and the console, from the facts that `facts.ts` has collected from the
  * journals and ledgers. It does no I/O.
  *
- * - An *item* is one message at one agent. Its key is `<agent>/<message id>`, and a message id has 32 characters.
- * - A *run* is one execution of a handler. An attempt that is suspended and resumed consists of several runs.
+ * - An item (one message at one agent) has the key `<agent>/<message id>`, and a message id has 32 characters.
+ * - A *run*, in this file, is one execution of a handler. An attempt that is suspended and resumed consists of several runs.
  * - An *operation* is a step, sleep, signal wait or call of a handler. Its *position* is its number within the handler, and is
  * stored as `at` in step records and reports. Everywhere else, `at` is a time.
- * - In ledger entries, `said` marks a completed handler, `took` is the type of its input, and `gave_up` marks a final failure.
- * `handed_back` means that the failure went to a caller instead of becoming a dead letter.
- * - The key of a dead letter that an agent gave up is `own/<message id>`.
+ * - When an agent fails on a message for good, the dead letter has the key `own/<message id>`.
  */
 import { basename } from 'node:path';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
@@ -64,7 +62,7 @@ export interface TimelineEvent {
   queuedMs?: number;
   /** The end of a sleep, the deadline of a signal, or when a failed step runs again. */
   until?: number;
-  /** What was spent in this step, or in this run and its steps. */
+  /** For a step, what it spent. For a run, what it spent including its steps. */
   cost?: Cost;
   /** For an operation: its position in its handler, which also identifies its part of the message's stream. */
   position?: number;
@@ -99,6 +97,7 @@ export class Timeline {
   readonly #facts: Facts;
   readonly #events: TimelineEvent[] = [];
   readonly #items = new Map<string, Progress>();
+  /** The dead letters that `#addDecision` has added an event for, by commit and contract type. */
   readonly #gaveUp = new Set<string>();
   readonly #approvals = new Map<string, TimelineEvent>();
 
@@ -153,6 +152,7 @@ export class Timeline {
   #addMessage(fact: MessageFact): void {
     const { id, type, data, source, correlation } = fact.message;
     const isRetry = this.#facts.letters.has(`own/${id}`);
+    // Only a message that an agent emitted has a sender. An input is the message whose id is also the correlation id.
     const sender = isRetry || !source.includes('/flow/') || id === correlation ? null : basename(source);
     const status = isRetry ? 'retried' : id === correlation ? 'received' : 'sent';
     const detail = fact.receivers.size === 0 ? 'to the output log' : `to ${[...fact.receivers].toSorted().join(', ')}`;
@@ -172,6 +172,7 @@ export class Timeline {
     progress.costs.clear();
     if (fact.kind === 'activity.intent') {
       const name = `attempt ${String(fact.body['attempt'])}`;
+      // A run with the same attempt number as the previous run continues that attempt.
       const displayName = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
       progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: displayName, ...splitItemKey(item), status: 'running' });
       if (displayName !== name && attempt!.status !== 'failed') progress.attempt.continues = attempt!.continues ?? attempt!.id;
@@ -231,8 +232,10 @@ export class Timeline {
   }
 
   /**
-   * Handles the stored record of an operation, which has `begun` to wait, has `ended`, or is `paused` by a budget or until a
-   * retry.
+   * Handles the stored record of an operation. `step.is` gives its state:
+   * - `begun`: it has started to wait.
+   * - `ended`: it has a result or an error.
+   * - `paused`: it will run again. With an `error` it waits for a retry, and without one for room in a budget.
    */
   #addStep(fact: StepFact): void {
     const { item, index, step, at, partition } = fact;
@@ -277,7 +280,17 @@ export class Timeline {
         : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
   }
 
-  /** Handles a `decision` entry of the ledger. The fields that are present in its body tell what happened. */
+  /**
+   * Handles a `decision` entry of the ledger. The fields that are present in its body tell what happened:
+   * - `said`: the handler completed.
+   * - `failed`: an attempt failed.
+   * - `gave_up`: the handler failed for good, and `took` is the type of its input. With `handed_back`, the failure went to a
+   * caller instead of becoming a dead letter.
+   * - `resumed`: a retried dead letter continues.
+   * - `sent_by`: who sent the input.
+   * - `cancelled`, `signal`, `discarded`: the message was cancelled, or a signal was received or discarded.
+   * - `approval_id`: an approval was `requested` or decided.
+   */
   #addDecision(fact: EntryFact): void {
     const { body } = fact;
     const text = (field: string): string => (typeof body[field] === 'string' ? body[field] : '');
@@ -373,10 +386,12 @@ function describeOutcome(outcome: Outcome): {
   readonly detail?: string;
   readonly result?: Json | undefined;
 } {
+  // A refusal with `ask` means that the policy gate holds the run for approval.
   if (outcome.status === 'refused')
     return outcome.ask === undefined ? { status: 'refused', detail: outcome.refusal.detail } : { status: 'held' };
   if (outcome.status !== 'done') return outcome;
   const value = outcome.value as RunOutcome;
+  // A run that completed has `said` (the messages that it emitted), and a suspended run has `waiting`.
   if ('said' in value) return { status: 'completed', result: value.result };
   return { status: 'waiting' in value ? 'suspended' : 'interrupted' };
 }

@@ -3,8 +3,9 @@
  * timeline from the result. All these messages share a correlation id. They are found through each partition's history index,
  * which returns the journal inputs and ledger entries that mention a key (`mentions`).
  *
- * An *item* is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters, so `slice(-32)`
- * extracts it. A *position* is the number of a step, wait or call within its handler.
+ * An item (one message at one agent) has the key `<agent>/<message id>`. A message id has 32 characters, so `slice(-32)` extracts
+ * it. A *position* is the number of a step, wait or call within its handler. A *report* is what a running handler sends to the
+ * flow actor; its `do` is its kind, and its `at` is a position.
  */
 import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
@@ -70,8 +71,8 @@ export class Facts {
   /** For each message that a handler's call sent, by message id: the calling item and the call's position. */
   readonly callers: Map<string, NonNullable<flow.ItemRecord['caller']>> = new Map();
   /**
-   * By message id: the newest ordering key, status text and `view` (what the handler has published about itself) of any of its
-   * items.
+   * By message id: what the message's items show about it. Each field has the newest value from any item: the ordering key, the
+   * status that the handler set (as JSON text), and the `view`, which has the handler's attributes.
    */
   readonly published: Map<string, Pick<flow.ItemRecord, 'view'> & { orderingKey?: string; status?: string }> = new Map();
   /** Ledger entries. They may include entries about other messages. */
@@ -121,11 +122,12 @@ export class Facts {
           this.correlations.add(input.envelope.correlation);
       for (const { header } of entries) {
         const { kind, causation } = decodeLedgerHeader(header) ?? {};
+        // This entry marks the start of a handler run, and its `causation` is the message's correlation id.
         if (kind === 'activity.intent' && causation != null) this.correlations.add(causation);
       }
     });
     if (!isId(subject)) return;
-    // A message that is still queued is in no ledger yet, so check the stored items too.
+    // A message that is still queued is in no ledger yet, so look for it among the stored items too.
     const query = { room: flow.FLOW_ACTOR, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
     for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())
       this.correlations.add((value as unknown as flow.ItemRecord).correlation ?? subject);
@@ -154,6 +156,7 @@ export class Facts {
       if (input.kind === 'activity') this.#storeCounted(this.outcomes, commitScopedKey(place, input.key), input.outcome);
       if (input.kind === 'message' && [this.correlations, this.#extraKeys].some((set) => set.has(input.envelope.correlation)))
         this.#storeCounted(this.envelopes, input.envelope.id, input.envelope);
+      // True only for the first input of each commit.
       if (commits.size < commits.add(commitScopedKey(place, '')).size) this.#addWrites(place, journalInput);
       this.#addReports(place, journalInput);
     }
@@ -182,6 +185,7 @@ export class Facts {
 
   #addItem(id: string, { caller, orderingKey, view, remote }: flow.ItemRecord): void {
     if (caller !== undefined) this.callers.set(id, caller);
+    // An item with `remote` only stands in for the real item, which is in another partition.
     if (remote === undefined)
       this.published.set(id, { ...this.published.get(id), ...(orderingKey && { orderingKey }), ...(view && { view }) });
   }
@@ -223,6 +227,7 @@ export class Facts {
       } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
       else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32)))
         this.#addItem(key.slice(-32), read() as flow.ItemRecord);
+      // A key of three segments is `<message id>/<agent>/status`.
       else if (table === flow.VIEW_TABLE && key.split('/').length === 3 && this.ids.has(key.slice(0, 32)))
         this.published.set(key.slice(0, 32), { ...this.published.get(key.slice(0, 32)), status: read() as string });
       else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {

@@ -1,9 +1,10 @@
 /**
  * Verifies a message proof, the output of `skein proof`, offline. A proof is a chain of evidence:
  * - A signed checkpoint and a Merkle path prove that an entry is in a ledger.
- * - Some entries hold the digest of a commit. The digest covers salted hashes of the commit's *parts* (its inputs and writes), so
- * a proof can reveal some parts and give only the hashes of the others.
- * - Separately, each node of the mesh (a sector) signs reports on what its members did.
+ * - Some entries hold the digest of a commit. The digest is computed from one hash for each *part* of the commit (an input or a
+ * write), so a proof can reveal some parts and give only the hashes of the others. The hashes are salted, so that a hidden part
+ * cannot be guessed from its hash.
+ * - Separately, each node signs reports on what its sector's members did in the mesh.
  */
 import { hash } from 'node:crypto';
 import { equalBytes, type Json, errorMessage } from '../../../core/kernel/index.ts';
@@ -95,8 +96,9 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
 }
 
 /**
- * Returns the name of the shard that the proof claims to be from, or null if it claims none. Throws unless that shard is the
- * signer. The signer's key name contains its ledger's realm and host id, and a shard's host id is a hash of the shard's name.
+ * A proof may state that it comes from a shard. Returns that shard's name, or null if the proof names none. Throws unless the
+ * shard is the signer. That can be checked because the signer's key name contains a realm and a host id, and a shard's host id is
+ * a hash of the shard's name.
  */
 function verifiedShardName({ shard }: MessageProof, signer: string): string | null {
   if (shard === undefined) return null;
@@ -163,10 +165,12 @@ function verifyCommitParts(
   // Enforce the fixed lengths of salts and hashes, so that no character can be shifted from one field to the next.
   const isWellFormed = parts.every((part) => (typeof part === 'string' ? LEAF.test(part) : SALT.test(part[0])));
   const digest = digestOfLeaves(parts.map((part) => (typeof part === 'string' ? part : hashPart(...part))));
+  // Commit digests are in ledger entries of the kind `checkpoint`. These are not the signed checkpoints.
   const isRecorded = kind === 'checkpoint' && Object.values(Object(body) as object).includes(digest);
   requireValid(isWellFormed && isRecorded, `an input or result of entry ${index} was changed`);
   return parts.flatMap((part): ProvedFact[] => {
     if (typeof part === 'string') return [];
+    // A part is a `write` (actor, table and key) with its `value`, an `input`, or one `element` of an input's list.
     const { write, value = null, input, element } = JSON.parse(part[1]) as Partial<Record<string, Json>> & { write?: string[] };
     if (write === undefined) return [{ time, kind: 'input', key: null, value: input ?? element ?? null }];
     for (const { sha256: name } of recordBlobRefs(JSON.stringify(value)))

@@ -23,8 +23,11 @@ export interface SentMessage {
   readonly time: number;
   readonly agent: string;
   /**
-   * A `message` is an emitted or sent message. A `reply` is the result of the message `id`, returned to another partition. An
-   * `outcome` is what a mesh member did in the action `id`, and an `answer` is what it replied in the gather `id`.
+   * What was sent:
+   * - `message`: an emitted or sent message.
+   * - `reply`: the result of the message `id`, returned to another partition.
+   * - `outcome`: what a mesh member did in the action `id`.
+   * - `answer`: what a mesh member replied in the gather `id`.
    */
   readonly kind: 'message' | 'reply' | SectorReport['kind'];
   readonly id: string;
@@ -61,15 +64,20 @@ export function reportedMessages({ time, kind, id, type, salt, members }: Sector
   });
 }
 
-/** Whether a member's reported answer, of which a proof has only a salted hash, equals `answer`. */
+/**
+ * Whether a mesh member answered a gather with `answer`. A proof has only a salted hash of each answer, so the hashes are
+ * compared.
+ */
 export function matchesAnswer({ kind, data }: SentMessage, answer: Json): boolean {
   return kind === 'answer' && answerHash(asFields(data)['salt'] as string, answer) === asFields(data)['sha256'];
 }
 
 /**
- * Returns the message that a record shows its own host to have sent, or null. Four tables hold messages: `peer-outbox` (to
- * another shard), `outbound` (to another partition), `payload` (queued for an agent) and `output` (the output log). The key of a
- * reply is `<agent>/<message id>`, and an id has 32 characters.
+ * Returns the message in a record if the record's own host sent it, and otherwise null. Four tables hold messages:
+ * - `peer-outbox`: to another shard
+ * - `outbound`: to another partition, whose number begins the record's key
+ * - `payload`: queued for an agent
+ * - `output`: the output log
  */
 function sentMessageInRecord({ host, shard, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
   if (table === 'peer-outbox' && shard !== null && value !== null) {
@@ -79,6 +87,7 @@ function sentMessageInRecord({ host, shard, signer: signedBy, time, table, key, 
   if (!['payload', 'output', 'outbound'].includes(table)) return null;
   const toPartitions = table === 'outbound' ? [Number.parseInt(key!, 10)] : [];
   const record = asFields(value);
+  // An `ended` record is a reply. Its `key` field is `<agent>/<message id>`, and an id has 32 characters.
   if (table === 'outbound' && record['is'] === 'ended') {
     const [item, data] = [record['key'] as string, asFields(record['ending'])['value']];
     const reply = { agent: item.slice(0, -33), kind: 'reply', id: item.slice(-32), type: null } as const;

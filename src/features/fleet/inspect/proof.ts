@@ -2,8 +2,9 @@
  * Implements `skein proof`: exports the history of one input message, with the Merkle proofs that link it to signed ledger
  * checkpoints. docs/reference/ledger.md describes the format.
  *
- * The ledger holds a digest of each commit, computed from salted hashes of the commit's *parts* (its inputs and writes). A proof
- * can therefore reveal the parts about this message, and give only the hashes of the others.
+ * The ledger holds a digest of each commit, computed from one hash for each *part* of the commit (an input or a write). A proof
+ * can therefore reveal the parts about this message, and give only the hashes of the others. The hashes are salted, so that a
+ * hidden part cannot be guessed from its hash.
  */
 /* oxlint-disable no-await-in-loop -- one read at a time */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -84,6 +85,7 @@ async function addPartition(
 ): Promise<void> {
   const found = await readAllMentions(partition, [...ids, ...facts.correlations]);
   const rows = new Map<string, JournalRow>();
+  // Several inputs can share a journal row, so deduplicate the rows by their primary key.
   for (const row of found.inputs.map(sourceJournalRow)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
   const isShown = (content: JournalPartContent): boolean =>
     !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
@@ -94,8 +96,8 @@ async function addPartition(
 }
 
 /**
- * Adds the reports that nodes have signed on what their members did in mesh operations. It selects the operations whose key, or
- * whose calling message's id, is in `keys`. Returns false if there are none.
+ * Adds the signed reports in which nodes state what their members did in a mesh operation. A report is included if `keys` has its
+ * operation's `reportKey`, or the id of the message whose handler started the operation. Returns false if there are none.
  */
 async function addReports(proof: MessageProof, { partitions }: FleetSource, keys: ReadonlySet<string>): Promise<boolean> {
   let isFound = false;

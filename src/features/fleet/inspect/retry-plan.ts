@@ -29,6 +29,7 @@ export async function planRetry(
   letter: DeadLetter,
   from?: string,
 ): Promise<RetryPlan | string | null> {
+  // An `own` dead letter is a message that one of the host's own actors gave up.
   const isOfHandler = host.startsWith('host/flow/') && letter.kind === 'own' && letter.audience.includes(`/${FLOW_ACTOR}/`);
   const partition = isOfHandler ? (await open())?.partitions.find(({ ledger }) => ledger === host) : undefined;
   if (partition !== undefined) return readRetryPlan(partition, letter, from);
@@ -54,6 +55,7 @@ async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: stri
   const log = new StepLog();
   for (const entry of await readSteps(store, `${basename(letter.audience)}/${resume.message}`)) log.add(entry);
   const stored = log.finished().map(({ name }) => name);
+  // Simulate the retry: a `resumed` entry makes the log forget the step `from` and all later ones.
   if (from !== undefined && from !== '') log.add({ is: 'resumed', from });
   if (log.unknownStep !== null) return `${key} has no step ${JSON.stringify(from)}: it has finished ${formatStepNames(stored)}`;
   const count = from === '' ? 0 : log.finished().length;

@@ -58,8 +58,9 @@ export async function readSeries(
 }
 
 /**
- * Returns what each agent (or just the agent `only`) did in each interval, as differences between consecutive samples. The last
- * interval is the difference to the current counters. Work before `since` was done by a release that took no samples.
+ * Returns what each agent (or just the agent `only`) did in each interval, as differences between consecutive samples. For the
+ * last interval, the current counters serve as the later sample. `since` is the time at which sampling began: earlier work was
+ * done by a release that took no samples.
  */
 async function readChanges(
   partition: PartitionReader,
@@ -79,12 +80,13 @@ async function readChanges(
   const seriesHead = (agent: string): flow.SeriesHead | undefined => heads.get(agent) as flow.SeriesHead | undefined;
   const changes = [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
-    // An agent's current latency histogram is stored in two records: its series head, and a smaller one with the recent
-    // additions.
+    // An agent's current latency histogram is the sum of two records: the agent's main record in `heads`, and a smaller one with
+    // the recent additions.
     const latency = [...seriesHead(agent)!.latency, ...(heads.get(`${agent}/recent`) as flow.Histogram)];
     const current = { ...samples.at(-1)!, ...counts.get(agent), ...accounts.get(agent)?.total, latency };
     return samples.map((sample, index) => difference(samples[index + 1] ?? current, sample));
   });
+  // `WHOLE` is the key of the fleet's end-to-end counters, not an agent.
   const agents = [...counts.keys()].filter((name) => name !== flow.WHOLE && !flow.isSystemAgent(name) && name === (only ?? name));
   return { changes, since: Math.max(0, ...agents.map((name) => (heads.has(name) ? (seriesHead(name)!.since ?? 0) : now))) };
 }

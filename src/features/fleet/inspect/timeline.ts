@@ -1,6 +1,6 @@
 /**
  * Assembles the timeline and the current state of one input message and everything that it caused, for `skein explain` and the
- * console. An item is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters.
+ * console. An item (one message at one agent) has the key `<agent>/<message id>`, and a message id has 32 characters.
  */
 import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/contracts/host.ts';
@@ -43,7 +43,7 @@ export interface MessageHistory extends MessageLabels {
       resumes: boolean;
       /** The id of the step or attempt that failed, which may be in an agent that this one called. */
       event: string | null;
-      /** Whether the message that called this one is a dead letter too. Retrying that caller continues both. */
+      /** Whether this message was sent by a call whose caller is a dead letter too. Retrying that caller continues both. */
       callee: boolean;
     }
   >[];
@@ -87,21 +87,22 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const open = stored.flatMap(({ items }) => items.flatMap(({ key, value }) => toMessageRow(key, value) ?? []));
   const isOpen = ({ agent, message }: TimelineEvent): boolean => open.some((row) => row.id === message && row.agent === agent);
   const isCancelled = events.some(({ kind }) => kind === 'cancel');
-  // When a caller ends, the messages of its open calls are withdrawn without a history entry. So a message that a call sent
-  // counts as ended once it has no stored item.
+  // When a handler ends, its unanswered calls are withdrawn, and the history has no entry for that. So if a call's message no
+  // longer has a stored item, it counts as ended. `calls` has `<caller's message id> <called type>` for each call.
   const calls = new Set(events.flatMap(({ kind, message, name }) => (kind === 'call' ? [`${message} ${name}`] : [])));
   const isCall = (id: string): boolean => {
     const { causation, type } = facts.messages.get(id)?.message ?? {};
     return calls.has(`${causation} ${type}`);
   };
+  // A wait that never finished is shown as abandoned if its item has ended.
   const hasEnded = ({ agent, message }: TimelineEvent): boolean =>
     isCancelled || isCall(message) || ended.has(`${agent}/${message}`);
   for (const event of events) if (event.status === 'waiting' && !isOpen(event) && hasEnded(event)) event.status = 'abandoned';
   const letters = stored.flatMap((one) =>
     one.letters.map(({ value }) => ({ ledger: one.ledger, letter: value as unknown as DeadLetter })),
   );
-  // The item that called a dead letter's message, and (next line) the dead letter's own item. `resume` names the failed message
-  // and step.
+  // A dead letter's `resume` names the message and the step that failed. `callerItemKey` gives the item whose call sent that
+  // message, and `letterItemKey` gives the item that failed.
   const callerItemKey = ({ resume }: DeadLetter): string | undefined => facts.callers.get(resume?.message ?? '')?.key;
   const letterItemKey = ({ audience, resume }: DeadLetter): string => `${basename(audience)}/${resume?.message}`;
   const failures = Map.groupBy(
@@ -127,8 +128,8 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
   const prunedBefore = Math.max(...stored.map((one) => one.prunedBefore));
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
-  // A message that has not ended but has no stored item still counts as running. It may be in transit between two partitions, or
-  // have advanced since the history was read.
+  // An unfinished item may have no stored record, because it is in transit between two partitions or has advanced since the
+  // history was read. The input then still counts as running.
   const isInProgress = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
   // The input has failed if a dead letter remains, or if one was removed without being resumed or sent again.
   const hasFailed =

@@ -1,10 +1,12 @@
 /**
  * Explains why a fleet's unfinished messages are not running: what they wait for, until when, or behind which other messages. It
- * needs only committed records.
+ * needs only committed records. An item (one message at one agent) can be:
+ * - stopped by a halt, or because the fleet or its partition is down (`#outageCauses`)
+ * - waiting inside its handler (`#operationCauses`)
+ * - held back before it enters its agent's queue (`#heldBackCause`)
+ * - waiting in that queue because of a limit (`#queueCause`)
  *
- * An *item* is one message at one agent. An item can be stopped by an outage (a halt, or a fleet that is down), wait in its
- * handler, be held back before it enters its agent's queue, or wait in that queue because of a limit. The fleet's `outline` is
- * its stored description, which includes the agents' limits.
+ * The fleet's `outline` is its stored description, which includes the agents' limits.
  */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
@@ -51,6 +53,7 @@ export async function explainWaits(
   fleet: FleetConditions,
 ): Promise<{ readonly waits: Wait[]; readonly notes: string[] }> {
   const reader = new WaitReader(history, fleet);
+  // An item with `remote` only stands in for the real item, which is in another partition.
   const open = history.open.filter(({ record }) => record.remote === undefined).toSorted((a, b) => a.record.at - b.record.at);
   const waits: Wait[] = [];
   for (const item of open.slice(0, EXPLAINED_MAX))
@@ -107,8 +110,8 @@ class WaitReader {
   }
 
   /**
-   * The sleeps, signal waits and calls that the item's handler is waiting for. A wait with `isPause` is a step that will run
-   * again: at `until` for a retry or, without `until`, once a budget has room.
+   * The sleeps, signal waits and calls that the item's handler is waiting for. A stored wait with `isPause` is a step that will
+   * run again. If it has an `until`, it is retried at that time. Otherwise it runs once a budget has room.
    */
   async #operationCauses(item: OpenItem): Promise<Cause[]> {
     const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
@@ -161,12 +164,12 @@ class WaitReader {
       (one) => order === 'all' || (record.orderingKey !== undefined && one.record.orderingKey === record.orderingKey),
     );
     const earlier = sameKey.filter((one) => one.record.order < record.order);
+    // `run` is undefined until the item's handler has started for the first time.
     if (earlier.length > 0 && record.run === undefined) {
       const why = order === 'all' ? `, because ${agent} handles all in order` : ' with the same key';
       return { kind: 'key', behind: earlier, reason: `Waits behind ${pluralize(earlier.length, 'earlier message')}${why}` };
     }
     if (record.permit === 'asked') return this.#perKeyLimitCause(item, others);
-    // An agent pauses while the queue of an agent that receives its messages (`downstream`) is full.
     const blocked = this.#budgetCause(item) ?? this.#breakerCause(item) ?? this.#backpressureCause(agent);
     if (blocked !== null) return blocked;
     const running = others.filter((one) => one.record.running);
@@ -180,6 +183,7 @@ class WaitReader {
         behind: running,
         reason: `Waits for a slot within the concurrency of ${agent}, which is ${concurrency}${aheadNote}`,
       };
+    // A `resumed` item continues an attempt that has already started, so the rate limit does not apply.
     if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${aheadNote}` };
     // A cluster does not store when the agent last started a message, so assume now.
     const last = (await readTable<{ readonly at: number }>(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
@@ -188,8 +192,9 @@ class WaitReader {
   }
 
   /**
-   * Explains a wait for the agent's `perKey` limits, which apply separately to each value (`limitKey`) of a field, by default the
-   * user. An item's `permit` is `asked` while it waits for these limits, and `granted` once it has passed them.
+   * Explains a wait for the agent's `perKey` limits. They apply separately to each value of one field, by default to each user,
+   * and `limitKey` is the item's value. An item's `permit` is `asked` while it waits for these limits, and `granted` once it has
+   * passed them.
    */
   async #perKeyLimitCause({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
     const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
@@ -214,6 +219,7 @@ class WaitReader {
     )
       return { kind: 'budget', behind, ...this.#describeBudgetWait(`the budget for each ${key}`, budget) };
     if (rateLimit === undefined) return { kind: 'queue', reason: `Queued for ${agent}` };
+    // The table has the theoretical arrival time of the generic cell rate algorithm. A burst may start ahead of that time.
     const next =
       ((await read<number>(flow.KEY_RATE_TABLE)) ?? 0) - ((flow.burstSize(rateLimit) - 1) * rateLimit.perMs) / rateLimit.max;
     return {
@@ -252,6 +258,7 @@ class WaitReader {
     };
   }
 
+  /** An agent pauses while one of the agents that receive its messages (`downstream`) has a full queue. */
   #backpressureCause(agent: string): Cause | null {
     const name = this.#limits(agent).downstream?.find((one) => {
       const { waiting = 0, running = 0 } = this.#status(one) ?? {};

@@ -1,9 +1,10 @@
 /**
  * Implements `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget` for a fleet's handlers, on top of any `RecallStore`.
  *
- * A recall is a durable step that stores only the ids of the entries that it found. `ctx.learn` works in three stages. The
- * request is saved in `RecallStore.pending`. A `Learn` message with the request's key is committed when the handler completes.
- * The system agent `skein-memory` then writes the entry to the memory store.
+ * A recall is a durable step that stores only the ids of the entries that it found. `ctx.learn` works in three stages:
+ * 1. The request is saved in `RecallStore.pending`, under a key.
+ * 2. When the handler completes, a `Learn` message with that key is committed.
+ * 3. The system agent `skein-memory` receives the message and writes the entry to the memory.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
@@ -60,8 +61,8 @@ export interface RecallStore {
 }
 
 /**
- * Maps a handler's context to the agent's memory store and the id of its cluster. It is filled only for metered agents, such as
- * coding agents, which pass both on to the programs that they start.
+ * Maps a handler's context to the agent's memory store and the id of its cluster. It is filled only for agents that are marked
+ * with `metered()`, such as coding agents, which pass both on to the programs that they start.
  */
 export const fleetMemories: WeakMap<
   object,
@@ -95,6 +96,7 @@ export function memoryMethods(
         const store = rootStore.of?.(address) ?? rootStore;
         if (store.read(id) === null) await store.catchUp?.(signal);
         const scope = store.read(id)?.scope;
+        // A message with an end user may change only entries in an `instance/` scope, such as that user's own.
         if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/'))
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
         const isChanged = await store
@@ -148,8 +150,8 @@ export function memoryMethods(
 }
 
 /**
- * An entry is `contested` if other entries disagree with it, and its `values` then lists all the competing values. This removes
- * the values of entries that the request's tags have excluded from `found`.
+ * An entry is `contested` if other entries disagree with it, and its `values` then lists all the competing values. This keeps
+ * only the values that belong to an entry in `found`, so that a recall by tags reveals nothing of the entries that it excluded.
  */
 function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.EngramRecord): memory.EngramRecord {
   const isFound = (value: string): boolean => found.some(({ object, text }) => value === text || value === `${object}: ${text}`);

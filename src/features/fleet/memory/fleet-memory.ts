@@ -92,6 +92,7 @@ export class FleetMemory implements RecallStore, UserMemory {
     return (this.#opening ??= this.#open());
   }
 
+  /** Waits for the `learn` calls in progress. Returns the memory, or null if it was never used. */
   async settled(): Promise<Memory | null> {
     await Promise.allSettled(this.#learning);
     await this.openIfStored();
@@ -108,7 +109,7 @@ export class FleetMemory implements RecallStore, UserMemory {
     const { agent, userKey, correlation, signal } = caller;
     signal.throwIfAborted();
     const { found, gaps } = await opened.recall(request, { agent, userKey, correlation }).catch(rethrow);
-    // Throw if the search failed. Otherwise an empty result would be stored as the step's answer.
+    // `gaps` describes what the recall could not search. Throw if the search failed, or the step would store an empty result.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
     return found.map(({ id }) => id);
@@ -175,8 +176,9 @@ export class FleetMemory implements RecallStore, UserMemory {
     const { agent, userKey, correlation, idempotencyKey } = caller;
     const request = await given;
     const opened = await this.open();
-    // After a long outage the idempotency key may have expired, although an earlier attempt stored the entry. To avoid a
-    // duplicate, first look for an entry with the same author, text and owner.
+    // The memory deduplicates by idempotency key, but after a long outage it may have forgotten the key of an entry that an
+    // earlier attempt stored. In that case, first look for an entry with the same author, text and owner. A memory with a
+    // `shared` store does not need this.
     const mayKeyHaveExpired = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
     const hasSameOwner = ({ scope }: memory.EngramRecord): boolean =>
       userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);

@@ -69,6 +69,7 @@ export class SweptRequests {
   async put(key: string, request: PendingLearn, item: string): Promise<void> {
     const origin = { item, isStored: false };
     this.#origins.set(key, origin);
+    // Wait for a sweep's deletions in progress, which could otherwise delete the request that is stored here.
     await this.#discarding;
     try {
       await this.#store.put(key, request);
@@ -121,6 +122,7 @@ export class SweptRequests {
     if (!isFull && origins.size === 0) return;
     const listed = (await this.#store.list()).filter(({ key }) => isFull || origins.has(key));
     if (isHeld?.() === false) return;
+    // The requests whose item is still unfinished, and so may yet commit them.
     const needed = new Set<string>();
     const all = [...origins];
     for (let at = 0; at < all.length; at += PAGE) {
@@ -132,6 +134,7 @@ export class SweptRequests {
     const ended = all.filter(([key]) => !needed.has(key));
     const candidates = listed.filter(({ key }) => !needed.has(key));
     const committed = candidates.length === 0 ? needed : await committedKeys(host);
+    // If a request's origin has changed, it was stored again during this sweep.
     const unused = candidates.filter(({ key }) => !committed.has(key) && this.#origins.get(key) === origins.get(key));
     const discarded = unused.map((one) => this.#store.discard(one));
     await (this.#discarding = Promise.allSettled(discarded));

@@ -20,7 +20,7 @@ import type { ActResult } from './types.ts';
 
 export class MeshAccounts {
   readonly reports: SpendReports = new SpendReports((batch) => this.charge(batch));
-  /** Called to stop an operation that may spend no more. */
+  /** Called to stop an operation whose budget is exhausted, or whose spending could not be recorded. */
   onOverspent: (id: string, reason: string) => void = () => {};
   readonly #fleet: FleetDefinition;
   readonly #flow: Promise<AgentCalls>;
@@ -57,8 +57,8 @@ export class MeshAccounts {
   }
 
   /**
-   * If a handler started the operation and one of that handler's budgets is exhausted, describes that budget. Otherwise returns
-   * null.
+   * Describes an exhausted budget of the handler that started the operation `id`, or returns null. It sends an empty charge to
+   * find out.
    */
   async findExhausted(id: string): Promise<string | null> {
     return this.#sendCharge(id, {});
@@ -126,8 +126,8 @@ export class MeshAccounts {
   }
 
   /**
-   * Wraps a gather's targets so that their calls are recorded in the ledger and traced. The ledger cannot be erased, so it gets
-   * no data from the request or the answers.
+   * Wraps a gather's targets (the members that it may call) so that their calls are recorded in the ledger and traced. Ledger
+   * entries cannot be erased, so they get no data from the request or the answers.
    */
   observeGather(
     { id, type, trace, admission }: GatherRequest,
@@ -148,6 +148,7 @@ export class MeshAccounts {
       span?.end();
     };
     const call = (target: GatherTarget, signal: AbortSignal): Promise<unknown> => {
+      // The first call begins the gather.
       if (outcomes.size === 0) {
         span = this.#span('gather', id, type, trace);
         const { approvedBy } = admission ?? {};
@@ -212,8 +213,9 @@ export class MeshAccounts {
   }
 
   /**
-   * Sends a charge (spending, a ledger entry or both) to the flow. It is attributed to the handler that started the operation,
-   * which `id` encodes, or else to the mesh's system agent. Returns the description of a budget that is now exhausted, or null.
+   * Sends a charge (spending, a ledger entry or both) to the flow. If a handler started the operation, `id` encodes that handler,
+   * and the charge is attributed to it. Otherwise it is attributed to the mesh's system agent. Returns the description of a
+   * budget that is now exhausted, or null.
    */
   async #sendCharge(id: string, charge: Omit<Charge, 'key'>, idempotencyKey: string = randomUUID()): Promise<string | null> {
     const caller = operationCaller(id);

@@ -24,8 +24,8 @@ export interface RunnerOptions {
   readonly clock: MeshClock;
   readonly spinLimitMs: number;
   /**
-   * Called right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed. Otherwise it returns a
-   * function that tells, for a member, why that member must not proceed, or null if it may.
+   * Checks halts and policies right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed.
+   * Otherwise it returns a function that takes a member, and gives the reason why that member must not proceed, or null.
    */
   readonly checkVetoes: (operation: HostOperation) => ((member: string) => string | null) | null;
   readonly report: (input: HostInput) => void;
@@ -35,8 +35,8 @@ export interface RunnerOptions {
 }
 
 /**
- * One run of an action. `seats` has each member's state, by name. `staged` has the members that will commit at T, looked up in
- * advance so that no time is lost then.
+ * One execution of an action. `seats` has each member's state, by name. `staged` has the members that will commit at T. They are
+ * looked up in advance, on the `stage` effect, so that no time is lost at T.
  */
 interface ActionRun {
   readonly operation: HostOperation;
@@ -66,6 +66,7 @@ export class ActionRunner {
     const run = this.#getOrCreateRun(effect.operation);
     if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
     if (effect.type === 'abort') return this.#abort(this.#participants(run, effect.names), effect.reason);
+    // If the `stage` effect has announced this very list of names, reuse the participants that were looked up then.
     const namedParticipants = run.staged?.names === effect.names ? run.staged.seats : this.#participants(run, effect.names);
     if (namedParticipants !== run.staged?.seats) for (const { context } of namedParticipants) context.at = effect.at;
     if (effect.type === 'stage') return void (run.staged = { names: effect.names, seats: namedParticipants });
@@ -209,6 +210,7 @@ export class ActionRunner {
     const attempt = (participant: Participant): void => {
       try {
         const value = call(participant);
+        // A synchronous result is stored in `values`, at the participant's index in `ended`.
         if (!isThenable(value)) return void (values[ended.push(participant) - 1] = value);
         Promise.resolve(value).then(
           (settled) => onEnd(participant, true, settled),
@@ -286,6 +288,7 @@ class Participant {
   readonly run: ActionRun;
   readonly member: string;
   readonly context: Context;
+  /** `ended` means that its `prepare` threw. `committed` means that its `commit` has returned or thrown. */
   state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
   prepared: unknown;
   /**

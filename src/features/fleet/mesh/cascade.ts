@@ -1,7 +1,9 @@
 /**
  * Runs a cascade: a coordinated action that is rolled out to the mesh's members in phases. Each phase is a separate `act` with
- * its own members and idempotency key. Members are grouped into clusters, each with a lead, and those into one sector per node. A
- * member's class (A to E) reflects how fast it responds.
+ * its own members and idempotency key. The strategy selects the phases:
+ * - `parallel`: all members at once.
+ * - `wave`: one member of each sector, then the clusters' leads, then the rest. It stops at a phase that misses its quorum.
+ * - `priority-first`: one latency class (A to E) at a time, then the rest.
  */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
@@ -103,8 +105,7 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   };
   for (const [index, { name, pick, ...phaseOptions }] of PHASES[strategy].entries()) {
     const members = [...new Set(pick(remaining.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
-    // Skip a phase that the earlier run skipped, or a new phase that has no members. A repeated phase may have none now; `act`
-    // then gets `key` as a placeholder name, since it only returns the stored result.
+    // When resuming, skip the phases up to `lastBegun` that the earlier run skipped. Skip a later phase if it has no members.
     if (index <= lastBegun ? begun[index] !== true : members.length === 0) continue;
     // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
     const overBudget = index > lastBegun && phases.length > 0 ? await mesh.findExhausted?.() : null;
@@ -116,6 +117,7 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
         ...phaseOptions,
         ...commonOptions,
         quorum,
+        // A repeated phase may have no members now. `act` only returns its stored result, so any placeholder name will do.
         members: members.length > 0 ? members : [key],
         idempotencyKey: ids[index]!,
       })
@@ -141,7 +143,9 @@ function selectMembers(members: readonly MeshMember[], { members: names, labels 
   );
 }
 
-/** The names that select a member: its own, and those of its cluster, its sector and the agent that it is an instance of. */
+/**
+ * The names that select a member: its own name, its cluster's and its sector's. An agent's instance also has the agent's name.
+ */
 export function selectorNames({ name, kind, cluster, sector }: MeshMember): string[] {
   return [name, cluster, sector, kind === 'agent' ? name.split(/[.@]/)[0] : undefined].filter((one) => one !== undefined);
 }

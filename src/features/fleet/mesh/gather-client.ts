@@ -1,6 +1,6 @@
 /**
- * The calling side of a gather (a scatter-gather request) whose members are in another process. It opens a session there, sends
- * the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
+ * The calling side of a gather whose members are in another process. It opens a *session* there, which holds the gather's state,
+ * then sends the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
  */
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { gatherFrom, type GatherMethod } from './gather-method.ts';
@@ -41,8 +41,9 @@ export class Cleanups {
 }
 
 /**
- * Opens a session and returns its members as targets. With `isLocal`, the other process lists only the members that have joined
- * it directly, and not the fleet's agents or the members of other nodes.
+ * Opens a session, and returns its members as targets that the gather can call. With `isLocal`, the other process lists only the
+ * members that have joined it directly, and not the fleet's agents or the members of other nodes. `ended` is aborted when the
+ * gather ends.
  */
 export async function remoteTargets(
   exchange: GatherExchange,

@@ -96,7 +96,8 @@ export class FleetGathers {
   }
 
   /**
-   * Cancels the messages that a handler's gather has sent to agents: each agent's first call (0) and its hedged duplicate (1).
+   * Cancels the messages that a handler's gather has sent to agents. Each agent gets at most two: the first call (0), and a
+   * duplicate (1) that is sent if the answer is slow (hedging).
    */
   async abort({ id, type }: HandlerOperation): Promise<void> {
     const [{ callName }, flow] = await Promise.all([import('./gather-agents.ts'), this.#options.flow]);
@@ -127,8 +128,11 @@ export class FleetGathers {
   }
 
   /**
-   * Lists the targets of a gather. With `isLocal`, it lists only the members that have joined this process. `durable` is present
-   * if a handler started the gather. `accounts` checks the budget, and wraps the targets so that their calls are recorded.
+   * Lists the targets of a gather, wrapped by `accounts` so that their calls are recorded.
+   * - `isLocal` is set when another node runs the gather. Only the members that have joined this process are then listed.
+   * - `durable` is present if a handler started the gather.
+   *
+   * If neither applies, the fleet's budget is checked first.
    */
   async #targets(
     original: GatherRequest,
@@ -156,6 +160,7 @@ export class FleetGathers {
     if (isLocal) return localTargets;
     const agentTargets = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
     const targets = [...agentTargets, ...localTargets, ...remoteMembers];
+    // The mesh's current health may forbid the gather.
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     return accounts.observeGather(request, targets, ended);
   }

@@ -24,7 +24,7 @@ export interface MemberTask {
   readonly payload: Json;
 }
 
-/** Returns why the agent or joined member of this name may not do what is asked, or null if it may. */
+/** Returns why the member of this name may not do what is asked, or null if it may. */
 export type Veto = (name: string) => string | null;
 
 export class MemberGuard {
@@ -75,6 +75,7 @@ export class MemberGuard {
       `agent/${this.#fleet}:${name}`,
       ...(this.#agentScopes.get(name) ?? []),
     ];
+    // If a handler started the operation, a halt of that handler's agent stops it too.
     const caller = operationCaller(task.id)?.agent;
     const callerHalt = caller === undefined ? undefined : findHalt(memberScopes(caller));
     if (callerHalt !== undefined) return () => callerHalt;
@@ -95,8 +96,8 @@ export class MemberGuard {
   }
 
   /**
-   * Starts acknowledging the halts that target a joined member, that is, a member in another process. `skein halt` waits for
-   * acknowledgements, which hosts normally give, but no host knows of these members.
+   * Starts acknowledging the halts that target a joined member, that is, a member in another process. `skein halt` waits until a
+   * halt is acknowledged. A host normally does that, but no host knows of these members.
    */
   acknowledgeFor(isJoined: (name: string) => boolean): void {
     this.#watch ??= watchHalts(
@@ -116,8 +117,10 @@ export class MemberGuard {
   }
 
   /**
-   * Returns a description of each active halt, by scope. Returns a string with the reason instead if no member may act: the halt
-   * log is unreadable, the node has lost its lease, or its copy of the halts is out of date (`heardAgo`).
+   * Returns a description of each active halt, by scope. If no member may act at all, it returns the reason as a string instead:
+   * - The halts cannot be read.
+   * - The node has lost its lease.
+   * - This machine's copy of the halts is older (`heardAgo`) than a lease may last.
    */
   #haltsInForce(): ReadonlyMap<string, string> | string {
     try {
@@ -143,6 +146,7 @@ export class MemberGuard {
           kind === 'message'
             ? { principal: sender, input: payload }
             : { principal: resource, input: { message: { type, data: payload } } };
+        // With `granted`, the action needs no `permit` rule, but a `forbid` rule still denies it.
         const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
         const denial = policyDenial(gate, { ...scope, ...asked, ...common });
         if (denial !== null) return denial;

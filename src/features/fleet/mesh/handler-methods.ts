@@ -29,7 +29,7 @@ interface Request {
   readonly type: string;
   readonly data: unknown;
   readonly options: unknown;
-  /** The calling agent, and (below) the id of the message that it is handling. */
+  /** The calling agent. `message` is the id of the message that it is handling. */
   readonly agent: string;
   readonly message: string;
 }
@@ -63,8 +63,8 @@ const MeshCall: Contract<Request> = defineContract(
 );
 
 /**
- * The contract that a handler of this process last gathered with, by `<agent> <type>`. A contract cannot be stored in a message,
- * so the gather looks it up here to validate answers.
+ * The contracts that handlers of this process have passed to `ctx.gather`, by `<agent> <type>`. A contract cannot be stored in a
+ * message, so the gather looks it up here to validate answers.
  */
 export const gatheredContracts: Map<string, Contract> = new Map();
 
@@ -100,8 +100,8 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
 }
 
 export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Agent {
-  // The agent has no limits. An agent that answers a gather may start a gather itself, so any limit on concurrency could
-  // deadlock. Each operation has its own timeout.
+  // The agent has no concurrency limit, because one could deadlock: an agent that answers a gather may start a gather itself. It
+  // has no timeout either, because each operation has its own.
   const limits = { concurrency: Infinity, waitingMax: Infinity, timeoutMs: Infinity, maxAttempts: 100, breaker: false } as const;
   return agent(MESH_AGENT, { offers: [MeshCall], ...limits }, async (request, ctx) => {
     const { kind, type } = request;

@@ -29,13 +29,17 @@ const LEAVE_MS = 2_000;
 
 export class JoinedProcess {
   readonly #options: JoinMeshOptions;
+  /** Returns the address of the member socket: a path, or a TCP port on loopback. */
   readonly #locate: () => string | number;
   readonly #id = randomUUID();
   readonly #driver: Driver<HostInput, HostEffect>;
   readonly #runner: ActionRunner;
   readonly #answers: JoinedAnswers;
   readonly #onError: (error: Error) => void;
-  /** Why the node has forbidden members to act (a halt or a policy), by run of an action and then by member. */
+  /**
+   * The vetoes that the node has sent: why a halt or a policy forbids a member to act. Keyed by `run` (the id of one execution of
+   * an action) and then by member.
+   */
   readonly #vetoes = new Map<string, Map<string, string>>();
   /** Null once all members have joined for the first time. */
   #starting: PromiseWithResolvers<void> | null = Promise.withResolvers();
@@ -202,6 +206,7 @@ export class JoinedProcess {
         for (const name of effect.names) this.#refusedNames.add(name);
         this.#fail(new SkeinError('name-taken', nameTakenMessage(effect.names)));
       }
+      // The node has either accepted (`joined`) or refused (`name-taken`) these members.
       if ((this.#pendingJoins -= effect.names.length) <= 0) this.#starting?.resolve();
     }
   }

@@ -2,10 +2,11 @@
  * Serves a mesh client that speaks the plain JSON-lines member protocol (docs/reference/member-protocol.md). The client's members
  * take part in coordinated actions: each member first prepares, and then commits at the target time or aborts.
  *
- * `MemberHost` is the state machine that tracks those steps and exchanges protocol messages (frames) with this process's mesh
- * coordinator (`Sector`). It runs here, inside the fleet's process, and its effects are translated into `prepare`, `commit` and
- * `abort` lines, so that the client needs little logic. A veto is a halt or a policy that forbids a member to act; `VetoWatch`
- * reports vetoes.
+ * `MemberHost` is the state machine that tracks those steps. It exchanges protocol messages (frames) with `Sector`, the
+ * coordinator of this process's members. So that the client needs little logic, `MemberHost` runs here in the fleet's process,
+ * and its effects are translated into `prepare`, `commit` and `abort` lines.
+ *
+ * A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
@@ -98,10 +99,7 @@ export class LineHost {
     this.#link.detach();
   }
 
-  /**
-   * Performs an effect of the state machine, usually by sending a line to the client. `#watch.add` and `#watch.check` return only
-   * the members that have no veto. The last branch handles the `prepare` effect.
-   */
+  /** Performs an effect of the state machine, usually by sending a line to the client. */
   #perform(effect: HostEffect): void {
     if (effect.type === 'send') return this.#link.send(effect.frame);
     if (effect.type === 'joined') return this.#send({ type: 'joined', members: effect.names });
@@ -115,17 +113,20 @@ export class LineHost {
     const skew = wallSkew(this.#sector.clock);
     if (effect.type === 'finished') {
       this.#runs.delete(run);
+      // Stop watching for vetoes now.
       this.#watch.endAt(run, -Infinity);
     } else if (effect.type === 'abort') {
       const members = effect.names.filter((name) => told.has(name));
       if (members.length > 0) this.#send({ type: 'abort', run, members, reason: effect.reason });
       for (const name of effect.names) if (!told.has(name)) this.#driver.handle({ type: 'aborted', run, name });
     } else if (effect.type === 'commit') {
+      // `check` returns the members that have no veto.
       const members = this.#watch.check(run, effect.names);
       for (const name of members) told.set(name, 'commit');
       if (members.length > 0) this.#send({ type: 'commit', run, members, at: effect.at + skew });
       for (const name of effect.names) if (vetoes.has(name)) this.#refuse(run, name, vetoes.get(name)!);
     } else {
+      // The effect is `prepare`. `add` starts watching these members for vetoes, and returns those that have none.
       const members = this.#watch.add(run, { id, type: contract, payload }, effect.names, Infinity);
       for (const name of members) told.set(name, 'prepare');
       const at = effect.at === null ? null : effect.at + skew;

@@ -2,8 +2,10 @@
  * The fleet's side of one connection to its member socket, over which another process joins the mesh to take part in coordinated
  * actions and gathers. Nothing that a client sends affects another connection.
  *
- * A client either speaks the plain JSON-lines protocol, or is the library function `joinMesh`, which exchanges frames (the mesh's
- * internal messages). A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
+ * There are two kinds of client. A plain client speaks the documented JSON-lines protocol, and is served by a `LineHost`. The
+ * library function `joinMesh` instead exchanges frames, the mesh's internal messages.
+ *
+ * A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -19,9 +21,7 @@ import { VetoWatch } from './veto-watch.ts';
 
 /** A client is disconnected when more than this many bytes are waiting for it to read. */
 const UNREAD_BYTES_MAX = 8 * LINE_BYTES_MAX;
-/**
- * How long after an action's target time halts and policies are still watched. A member may be late, so a veto can still stop it.
- */
+/** How long after an action's target time vetoes are still sent. A member may commit late, so a veto can still stop it. */
 const WATCH_AFTER_MS = 1_000;
 
 /** A call of the gather `id` that `member` has not answered yet. The reply's success or failure is appended to `answered`. */
@@ -34,7 +34,10 @@ interface OpenCall {
 }
 
 export class MemberConnection {
-  /** Identifies this connection. Its members that answer gathers carry the id in a label, so that calls can be routed here. */
+  /**
+   * Identifies this connection. A member that answers gathers has this id in one of its labels, so that its calls are routed
+   * here.
+   */
   id: string = randomUUID();
   readonly #socket: Socket;
   readonly #sector: Sector;
@@ -144,6 +147,7 @@ export class MemberConnection {
         );
       if (message?.type === 'decide') {
         if (message.decision === 'commit') watch.check(message.run);
+        // After a decision to abort, `-Infinity` ends the watch at once.
         watch.endAt(message.run, message.decision === 'commit' ? message.at! + WATCH_AFTER_MS : -Infinity);
       }
       this.#send({ type: 'frame', frame });

@@ -1,12 +1,12 @@
 /**
- * Runs the mesh (coordinated actions and gathers) in the process of a fleet or cluster node. It drives `Coordinator`, the state
- * machine for this process's members (its sector), and performs that machine's effects. In a cluster, one elected root
- * coordinates all sectors.
+ * Runs the mesh in the process of an embedded fleet or a cluster node. It drives `Coordinator`, the state machine for this
+ * process's members (its sector), and performs that machine's effects. In a cluster, one elected root coordinates all sectors.
  *
- * Members belong to member hosts, which exchange protocol messages (frames) with the coordinator. There is one member host for
- * each acting agent (a fleet agent that takes part in coordinated actions), and one for each process that joined over the socket.
- * A survey is a query about members. It can also quarantine them, which excludes them from new operations, or heal them, which
- * ends the quarantine.
+ * - A *member host* runs a group of members, and exchanges protocol messages (*frames*) with the coordinator. It is not an actor
+ * host. Each acting agent has one, and so does each process that joined over the member socket.
+ * - An *acting* agent is a fleet agent that takes part in coordinated actions, as opposed to one that only handles messages.
+ * - A *survey* is a query about members. It can also *quarantine* them, which excludes them from new operations, or *heal* them,
+ * which ends the quarantine.
  */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -134,6 +134,7 @@ export class MeshNode implements Sector {
    */
   accept(socket: Socket): void {
     if (socket.destroyed) return;
+    // A member without `AGENT_LABEL` is no instance of a fleet agent, so it has joined from another process.
     this.guard.acknowledgeFor((name) =>
       this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
     );
@@ -205,6 +206,7 @@ export class MeshNode implements Sector {
       throw new StorageError(
         `the ${how} is in force, but ${failed.name} could not store it and keeps trying: ${failed.storeError}`,
       );
+    // `absent` lists quarantined members that are not connected at the moment.
     return [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)].toSorted();
   }
 
@@ -216,7 +218,10 @@ export class MeshNode implements Sector {
     return { ...meshHealth(sectors), sectors: sectors.toSorted(byName), conflicts };
   }
 
-  /** How a gather lists and calls the joined members that answer its contract type, and records their replies. */
+  /**
+   * What a gather needs from this node: `list` finds the joined members that answer a contract type, `call` asks one of them, and
+   * `record` tells the coordinator which calls succeeded or failed.
+   */
   readonly answerers: Answerers = {
     record: (calls) => this.#driver.handle({ type: 'answered', calls }),
     list: async (type, selector) => {
@@ -224,6 +229,7 @@ export class MeshNode implements Sector {
       return this.#coordinator
         .members(selector, this.clock())
         .flatMap((info) => {
+          // Only joined members that answer gathers have this label. Its value is the id of their connection.
           if (info.labels[HOST_LABEL] === undefined) return [];
           const member = publicMember(info, this.#options.link !== undefined);
           this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
@@ -255,6 +261,7 @@ export class MeshNode implements Sector {
     this.#closedError ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
     if (this.#coordinator.hasRootLink()) {
+      // Tell the root that this node stops on purpose, so that its members do not count as lost.
       this.#driver.handle({ type: 'retire' });
       this.#driver.poll();
     }

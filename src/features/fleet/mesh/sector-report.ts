@@ -1,6 +1,6 @@
 /**
- * Signs and stores a sector report: what the mesh members of one node (its sector) answered or did in one action or gather, under
- * one signature of that node. The report is stored as a blob and the ledger gets only its hash, so the traffic between nodes does
+ * Signs and stores a sector report, which says what one node's mesh members answered or did in one action or gather. The node
+ * signs once for all of them. The report is stored as a blob and the ledger gets only its hash, so the traffic between nodes does
  * not grow with the number of members. docs/reference/ledger.md describes the format.
  */
 import { hash, randomUUID } from 'node:crypto';
@@ -29,7 +29,7 @@ export interface SectorReport {
   readonly time: number;
   /** A random value that is hashed with each answer, so that equal answers have different hashes in different reports. */
   readonly salt: string;
-  /** The members' names, by their outcome or by the `answerHash` of their answer. */
+  /** The members' names, grouped by what they replied: by their outcome in an action, or by the `answerHash` of their answer. */
   readonly members: Readonly<Record<string, readonly string[]>>;
 }
 

@@ -38,7 +38,8 @@ export interface MeshConversation {
 
 /**
  * Answers one sentence. Returns the lines to print (`says`) and the next state of the conversation.
- * @throws SkeinError with the code `unclearError` if any part of the sentence is not understood. Nothing has changed then.
+ *
+ * @throws SkeinError with the code `unclear` if any part of the sentence is not understood. Nothing has changed then.
  */
 export async function answerSentence(
   mesh: FleetMesh,
@@ -47,6 +48,7 @@ export async function answerSentence(
 ): Promise<MeshConversation & { readonly says: readonly string[] }> {
   const interpreter = new SentenceInterpreter(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
   const reading = interpreter.read(text);
+  // `no` means that the operator declined the pending plan, and `refused` that the parser rejected the sentence.
   if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };
   if (reading.kind === 'refused')
     throw unclearError(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
@@ -103,6 +105,7 @@ class SentenceInterpreter {
   /** Answers a question, or adds a change to the plan. */
   answer(call: Call): string[] {
     const { tool } = call;
+    // In a fleet's mesh, `thaw` is the same as a heal, and `freeze` and `route_around` both quarantine.
     if (tool === 'heal' || tool === 'thaw' || tool === 'freeze' || tool === 'route_around') {
       this.topic = this.#resolve(call.input);
       if (this.topic.length === 0) throw unclearError('no member matches');
@@ -120,8 +123,9 @@ class SentenceInterpreter {
     }
     if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
       throw unclearError(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
-    // Returns the names for `targets` without `except`. A cluster or sector that contains an excluded member is replaced by its
-    // other members. `selectorNames` lists the names that select a member: its own, its cluster's and its sector's.
+    // Returns the names for `targets` without `except`. If a cluster, sector or agent contains an excluded member, its name is
+    // replaced by those of its other members. `selectorNames` lists the names that select a member: its own, and those of its
+    // cluster, its sector and the agent that it is an instance of.
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {
@@ -154,7 +158,6 @@ class SentenceInterpreter {
   }
 
   #resolve({ targets, except = [] }: Scope): string[] {
-    // A target can also be the name of an agent, which selects all of its instances.
     const namesIn = (list: readonly string[]): string[] => [...new Set(list.flatMap((target) => this.#namesFor(target)))];
     if (except.length === 0) return namesIn(targets);
     const excludedMembers = new Set(this.#membersMatching(namesIn(except)));

@@ -67,8 +67,8 @@ export class MeshService implements HandlerMesh {
   }
 
   /**
-   * Makes the agents that take part in actions (`acting`) members of the mesh, and opens the member socket. Call it once this
-   * process has the fleet open.
+   * Opens the member socket. If any agent takes part in coordinated actions (`acting`), it first starts the `MeshNode`, which
+   * makes those agents members. Call it once this process has the fleet open.
    */
   async open(): Promise<void> {
     const { definition, home } = this.#options;
@@ -104,6 +104,7 @@ export class MeshService implements HandlerMesh {
     if (incoming.do === 'begun') return node.hasBegun(incoming.id);
     const { request, local, trace } = incoming;
     const { id, action } = request;
+    // The id of a handler's operation encodes that handler, so no other caller may use such an id.
     if (!isHandler && operationCaller(id) !== null)
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
     if (!isHandler && this.#options.definition.hasBudget && !node.isOpen(id)) await this.#admit(node, accounts, id, action);

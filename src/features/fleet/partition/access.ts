@@ -2,8 +2,9 @@
  * Implements `MessageAccess` for a cluster: finds a message among the fleet's partitions, and routes stream reads, signals and
  * approvals to the right partition.
  *
- * A message can go to several agents, and a part (`MessagePart`) is its state at one of them. A message's `home` is the partition
- * at which it entered the fleet. Besides its internal id, a message may have a `name`, which is an id that its sender chose.
+ * - A message can go to several agents, and a *part* (`MessagePart`) is its state at one of them.
+ * - `home`, in this file, is the number of the partition at which a message entered the fleet.
+ * - Besides its internal id, a message may have a `name`, which is an id that its sender chose.
  */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
 import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
@@ -27,9 +28,11 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
     );
 
   /**
-   * Merges the parts from all partitions that handle the message. `own` holds the parts from the home partition: one for each
-   * agent, either with full details (`isComplete`) or only pointing to the partition that handles it. The home partition must be
-   * read first, because it is the last to learn that a part has ended.
+   * Merges the parts from all partitions that handle the message. `own` holds the parts from the home partition, one for each
+   * agent. A part with `isComplete` has the full details, and any other only points to the partition that has them. If `own` is
+   * empty, all other partitions are asked.
+   *
+   * The caller must read the home partition first, because it is the last to learn that a part has ended.
    */
   const collectParts = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
     const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
@@ -44,9 +47,9 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
     return collectParts(id, home, await partsAt(home, id));
   };
   /**
-   * Finds a message by its sender-chosen name. Its home is normally the partition that the name hashes to, either among the
-   * general partitions (the agent `''`) or among those of an agent that is restricted to certain nodes (`layout.placed`). A
-   * contract with an idempotency field is routed differently, so the other partitions are tried next.
+   * Finds a message by its name. It first tries the `likely` homes, the partitions that the name hashes to. There is one among
+   * the general partitions (the agent `''`), and one for each agent that is restricted to certain nodes (`layout.placed`). It
+   * then tries all other partitions, because a contract with an idempotency field is routed differently.
    */
   const byName = async (name: string): Promise<MessagePart[]> => {
     const likely = new Set(

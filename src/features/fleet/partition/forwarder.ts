@@ -15,7 +15,9 @@ import type { PartitionLink } from './link.ts';
 
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [20, 1_000];
 
-/** The state of forwarding to the partition `to`. `hasNews` is set when the outbox may have unsent transfers for it. */
+/**
+ * The state of forwarding to the partition `to`. `hasNews` is set when the outbox may have unsent transfers for that partition.
+ */
 interface Stream {
   readonly to: number;
   /**
@@ -46,8 +48,8 @@ export class Forwarder {
   }
 
   /**
-   * Starts forwarding for each committed outbox record, whose key begins with its destination. `loaded` means that the host has
-   * reloaded its records, so the remembered receipts are discarded.
+   * Starts forwarding the outbox records among committed writes. Each record's key begins with the number of its destination.
+   * `loaded` means that the host has reloaded its records, so the remembered receipts are discarded.
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) for (const stream of this.#streams.values()) stream.receipt = EMPTY_RECEIPT;
@@ -89,6 +91,7 @@ export class Forwarder {
     const batch = (await host.ask(FLOW_ACTOR, { ask: 'transfers', to, after: before.upTo })) as TransferBatch;
     const isEmpty = batch.transfers.length === 0;
     if (isEmpty && before.congested.length === 0) return true;
+    // A partition in another region may use another database, so first copy the blobs that the batch refers to.
     if (this.#link.crossesRegions(this.#from, to))
       await sendBlobs(this.#blobs, batch, (request) => this.#link.requestUntilAnswered(to, request, this.#ended));
     const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'congested' } } as const;

@@ -95,9 +95,11 @@ export class PartitionLink {
   }
 
   /**
-   * Repeats a request until it has a value or an error. The answer `pending` means that it is still running, and `again` gives
-   * the reason why the partition is unavailable. `onLate` is called after `patienceMs` of unavailability. The token lets the
-   * partition recognise a repeat.
+   * Repeats a request until the partition answers with a value or an error. Two other answers lead to a repeat:
+   * - `pending`: the request is still running.
+   * - `again`: the partition is unavailable, for the given reason. Once that has lasted `patienceMs`, `onLate` is called.
+   *
+   * All repeats carry the same `token`, by which the partition recognises them.
    */
   async #repeat<T>(partition: number, request: PartitionRequest, signal: AbortSignal, onLate: (why: string) => void): Promise<T> {
     const asked = { verb: 'partition', token: randomUUID(), request };

@@ -1,10 +1,10 @@
 /**
  * Shares each agent's concurrency limit (`atOnce`) among the partitions that one cluster node owns, and applies the agent's
- * cluster-wide rate limit. A slot is the right to run one attempt of a handler, and a rate token is the right to start one.
+ * cluster-wide rate limit. A *slot* is the right to run one attempt of a handler, and a *rate token* is the right to start one.
  *
- * A partition calls `take` for each attempt that it wants to start, and then calls `settle`. If it was denied a slot, it waits
- * for its turn. Waiting partitions are woken one at a time, by the priority of their next message, and the woken partition may
- * take all free slots.
+ * A partition calls `take` for each attempt that it wants to start, and then calls `settle` to end its round of requests. If it
+ * was denied a slot, it joins a waiting line. Waiting partitions are woken one at a time, by the priority of their next message.
+ * The woken partition has the *turn*: it may take all free slots, until it calls `settle`.
  */
 import type { FlowAgent, RateLimit, SharedLimits } from '../../flow/core/index.ts';
 
@@ -84,13 +84,17 @@ class AgentLimits {
    */
   take(usage: PartitionUsage, running: number, isResumed: boolean, now: number): boolean {
     const needsRate = !isResumed && this.#agent.rateLimit !== undefined;
+    // The partition is reusing a slot if one of its attempts has just ended, and its time slice has not run out.
     const isReusing = running < usage.running && !needsRate && now - usage.turnAt < SLICE_MS;
     this.#setRunning(usage, running);
     const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#rateTokens > 0);
     const next = this.#nextWaiting();
     const priorityLead = next === undefined ? 0 : usage.priority - next.priority;
-    // A higher priority than that of the next waiting partition wins, and a lower one loses. At equal priority, the partition
-    // must be reusing its own slot, or have the turn, or be first in line.
+    // A free slot is granted by comparing this partition's priority with that of the next waiting one:
+    // - Higher: it gets the slot.
+    // - Lower: it is denied.
+    // - Equal, or none is waiting: it gets the slot if it is reusing its own, or has the turn. If no partition has the turn, it
+    // also gets the slot when it is first in line or the line is empty.
     if (!isAvailable || priorityLead < 0 || !(priorityLead > 0 || isReusing || (this.#turn ?? next ?? usage) === usage)) {
       usage.refused = needsRate ? 'slot-and-rate' : 'slot';
       return false;

@@ -12,7 +12,10 @@ export type Placement = Labels | null;
 
 type Placed = Pick<FlowAgent, 'name' | 'placement'>;
 
-/** The placement of each partition of a new fleet. The first has none, because it has the output log and the schedules. */
+/**
+ * Returns the placement of each partition of a new fleet. The first partition has none, because it holds the output log and runs
+ * the schedules. The others are dealt out to the placements in turn.
+ */
 export function dividePartitions(fleet: string, agents: readonly Placed[], count: number): Placement[] {
   const placed = distinctPlacements(agents);
   if (count <= placed.size)
@@ -25,9 +28,11 @@ export function dividePartitions(fleet: string, agents: readonly Placed[], count
 }
 
 /**
- * Returns the placements of the partitions to append, for agents whose placement has no partition yet. Each such placement gets
- * as many partitions as it would have in a new fleet of `created` partitions. The result is empty unless this node's `labels`
- * match one of the new placements, so that a mistyped label does not create partitions that no node can own.
+ * Returns the placements of the partitions to append, for agents whose placement has no partition yet. `created` is the number of
+ * partitions at the fleet's creation. Each new placement gets the share of that number that it would have had from the start.
+ *
+ * The result is empty unless this node's `labels` match one of the new placements. A mistyped label therefore does not create
+ * partitions that no node can own.
  */
 export function addedPartitions(
   agents: readonly Placed[],
@@ -48,8 +53,10 @@ export function addedPartitions(
 }
 
 /**
- * Maps agents to partitions. In the result, `placed` has the partitions of each agent with a placement, and `common` those for
- * all other agents. `before` has the placement with which each agent first ran. Throws if an agent's placement has changed.
+ * Maps agents to partitions. In the result, `placed` has the partitions of each agent with a placement, and `common` has those
+ * for all other agents.
+ *
+ * The argument `before` has the placement with which each agent first ran. Throws if an agent's placement differs from that.
  */
 export function buildLayout(
   fleet: string,

@@ -40,7 +40,10 @@ export type PartitionRequest =
   | { readonly op: 'state'; readonly owner: string }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
-  /** The content of a blob that a later `transfer` request, which forwards messages from another partition, refers to. */
+  /**
+   * Copies a blob to this partition. It precedes the `transfer` request (messages forwarded from another partition) that refers
+   * to the blob.
+   */
   | { readonly op: 'blob'; readonly value: Json }
   // The remaining requests go to the first partition, which stores the feature flags, the log of the fleet's outputs and its
   // subscribers' cursors.

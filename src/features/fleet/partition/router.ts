@@ -1,7 +1,8 @@
 /**
- * Presents the partitions of a clustered fleet as one flow, by routing each call to the node that owns the partition. A message's
- * home partition is the one at which it entered the fleet, and is encoded in the message's id. Partitions forward work to each
- * other in transfers. The fleet's outputs are all stored in `OUTPUT_PARTITION`.
+ * Presents the partitions of a clustered fleet as one flow, by routing each call to the node that owns the partition.
+ *
+ * A message's *home partition* is the one at which it entered the fleet, and is encoded in the message's id. A *transfer* is a
+ * message, signal or result that one partition forwards to another. The fleet's outputs are all stored in `OUTPUT_PARTITION`.
  */
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
@@ -124,6 +125,7 @@ export class FleetRouter {
    */
   async ask(room: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
+    // The rule `anId` returns null for a valid id.
     return this.#link.request(anId(id, 'id') === null ? await this.#homePartition(id as string) : 0, {
       op: 'ask',
       room,
@@ -170,8 +172,9 @@ export class FleetRouter {
     const mayBeImported = home !== 0 && this.#layout.common.length === 1;
     return poll(home).catch(async (error: unknown) => {
       if (mayBeImported && isNotFound(error)) return poll(0);
-      // The message may have become a dead letter and since been retried. Its result is then in the partition that handles it.
-      // `parts` has the message's state at each receiving agent, and `isOffered` marks the agent that returns the result.
+      // If the message failed, its dead letter may since have been retried. The result is then in the partition that handles the
+      // message. To find that partition, read the message's state at each receiving agent (`parts`), and take the agent that
+      // returns the result (`isOffered`), or the only one.
       const parts = error instanceof MessageFailedError ? await this.access.parts(id) : [];
       const part = parts.find(({ isOffered }) => isOffered || parts.length === 1);
       if (part === undefined || part.partition === home) throw error;
@@ -210,9 +213,9 @@ export class FleetRouter {
   }
 
   /**
-   * Sends a signal or a cancellation to one partition after another, until one accepts it because the message is unfinished
-   * there. The home partition is tried first, since it forwards the request to wherever an input is handled. A retried dead
-   * letter or a message that a handler emitted can be in any partition.
+   * Sends a signal or a cancellation to one partition after another, until it finds one where the message is unfinished. The home
+   * partition is tried first, since it forwards the request to wherever an input is handled. The others are tried because a
+   * retried dead letter, or a message that a handler emitted, can be in any partition.
    */
   async #sendWhereOpen(id: string, request: PartitionRequest): Promise<boolean> {
     const home = await this.#homePartition(id);
@@ -246,6 +249,7 @@ export class FleetRouter {
     checkArgument('retry', 'letter', letter, is.text);
     const from = acceptRetryOptions(options);
     const request = { op: 'retry', letter, key: randomUUID(), options: from === undefined ? undefined : options } as const;
+    // Ask every partition, since any of them may have the dead letter. One success is enough.
     const answers = await Promise.allSettled(this.#link.all.map((one) => this.#link.request(one, request)));
     const errors = answers.flatMap((one) => (one.status === 'rejected' ? [one.reason as unknown] : []));
     if (errors.length < answers.length) return;

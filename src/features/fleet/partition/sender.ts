@@ -2,9 +2,11 @@
  * Delivers inputs to their partitions in a cluster, in the order in which they were sent. Each partition has one batch in flight,
  * which is retried until it is acknowledged. The batch's ids and idempotency keys make a retry harmless.
  *
- * A lane is a sequence of messages that one agent must handle in order: those with one ordering key, or all of its messages if
- * its `order` is `'all'`. To claim an idempotency key is to record, for the whole cluster, the partition that the key was first
- * sent to.
+ * A *lane* is a sequence of messages that one agent must handle in order: those with one ordering key, or all of its messages if
+ * its `order` is `'all'`.
+ *
+ * A partition recognises only the duplicates of inputs that it has received itself. A *claim* therefore records, for the whole
+ * cluster, the partition that an idempotency key was first sent to.
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -62,8 +64,9 @@ export class Sender {
   readonly #layout: Layout;
   readonly #claim: ClaimKeys;
   /**
-   * The receiving agents, by contract type. The first agent in each list determines the partition to which an input is sent.
-   * Agents that are restricted to certain nodes (`layout.placed`) come first, and then those that order all their messages.
+   * The receiving agents, by contract type. The first agent in each list determines the partition to which an input is sent. Each
+   * list is sorted: first the agents that are restricted to certain nodes (`layout.placed`), then those with the `order` `'all'`,
+   * then the rest.
    */
   readonly #receivers = new Map<string, FlowAgent[]>();
   readonly #unclaimed: PendingInput[] = [];
@@ -84,6 +87,9 @@ export class Sender {
   /** Chooses the input's partition and queues the input. Resolves when the partition has acknowledged it. */
   send(contract: Contract, input: SentInput): Promise<Receipt> {
     const layout = this.#layout;
+    // An input that names an agent (`to`) goes only to that agent. Otherwise it skips the shard agents that only offer its
+    // contract, because those get requests through the broker, a system agent. `placementAgent` routes an input for the broker to
+    // the region of the shard that will handle it.
     const receivers = this.#receivers
       .get(input.type)!
       .filter((agent) =>
@@ -91,8 +97,8 @@ export class Sender {
       )
       .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
     const key = readOrderingKey(contract, input.value);
-    // `name` is the id that the sender chose, if that id also serves as the idempotency key. The partition is then derived from
-    // the name, so that the message can be found by its name alone and a duplicate goes to the same partition.
+    // If the sender chose the message's id and that id also serves as the idempotency key, `name` is that id. The partition is
+    // then derived from the name. So the message can be found by its name alone, and a duplicate goes to the same partition.
     const name =
       input.options?.name === undefined || input.idempotencyKey !== boundedKey(idempotencyKeyForName(input.options.name)!)
         ? undefined
@@ -133,8 +139,10 @@ export class Sender {
   }
 
   /**
-   * Queues an input, after writing its partition into the last two digits of its id. If the previous input of a lane goes to a
-   * different partition, this input waits until that partition has acknowledged it.
+   * Queues an input, after writing its partition into the last two digits of its id. To keep each lane's order, it may wait for
+   * the lane's previous input:
+   * - If that input goes to the same partition, until it has been queued.
+   * - If it goes to a different partition, until it has been acknowledged.
    */
   #enqueueInOrder(send: PendingInput): void {
     const { input, partition } = send;

@@ -1,7 +1,7 @@
 /**
  * Answers the requests for one open partition of a clustered fleet. They come from any node's API calls, and from other
- * partitions that forward (transfer) messages to this one. An answer is a `value`, an `error`, `pending` (still running) or
- * `again` (cannot be served now). After the last two, the sender repeats the request.
+ * partitions that forward messages to this one (*transfers*). An answer is a `value`, an `error`, `pending` (still running) or
+ * `again` (cannot be served now). After `pending` or `again`, the sender repeats the request.
  */
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
@@ -83,6 +83,7 @@ export class PartitionServer {
 
   async #run(request: PartitionRequest): Promise<PartitionAnswer> {
     const unacceptedInput = request.op === 'send' ? request.inputs.find(({ type }) => !this.#served.inputs.has(type)) : undefined;
+    // Ask for a repeat instead of failing, because a later owner of the partition may run code that accepts the contract.
     if (unacceptedInput !== undefined) return { again: `the code of its node does not accept ${unacceptedInput.type}` };
     try {
       return { value: (await this.#perform(request)) ?? null };
@@ -136,6 +137,7 @@ export class PartitionServer {
       case 'dead-letters':
         return flow.deadLetters();
       case 'flush-outputs':
+        // Waits until this partition's outputs have arrived in the partition that holds the output log.
         return client.transferred([OUTPUT_PARTITION]);
       case 'outputs':
         return takeBatch(await flow.outputs(request.after, request.limit));

@@ -31,7 +31,7 @@ import { FleetRouter, type RoutedMethods } from './router.ts';
 import { mergeStatus } from './status.ts';
 import { FleetTables } from './tables.ts';
 
-// A running partition replies within two seconds, even if only to say that the request is still in progress.
+// The timeout of one request. A running partition replies within two seconds, even if only to say that it is still working.
 const ASK_MS = 10_000;
 /** The least time for which a request waits for an unavailable partition. */
 const PATIENCE_MS_MIN = 30_000;
@@ -100,9 +100,11 @@ export async function startPartitions(
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const flags = clusterFlags(node, link);
+  // An agent's `plan.next` is its canary. `alignCanaries` keeps a canary's share and verdict the same in all partitions.
   const canaries = definition.agents.flatMap((one) => (one.plan.next === undefined ? [] : [one.plan]));
   if (canaries.length > 0) void (await import('./canaries.ts')).alignCanaries(node, link, canaries);
-  // Lets the agents that bid for work (shards) be compared by their state and load across partitions.
+  // What the fleet needs to know to compare the bids of shard agents: whether one has state for an ordering key, and each
+  // partition's load.
   const shards: ShardProbe = {
     home: node.home,
     layout,
@@ -164,8 +166,10 @@ export async function startPartitions(
       compose: (until) => compose(until, own, number),
       onEvent,
       budgets,
-      // Tells the flow whether the previous owner crashed, and whether it was then running a message alone (`isolate`) to find
-      // the cause of earlier crashes.
+      // Tells the flow how the partition's previous owner ended:
+      // - `survived`: it did not crash.
+      // - `died`: it crashed.
+      // - `isolating`: it crashed while running a suspect message of this partition in isolation (see `HostLease.isolate`).
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
       internals: {
@@ -178,6 +182,7 @@ export async function startPartitions(
       },
     });
     openPartitions.add(partition);
+    // In the background, delete the stored `ctx.learn` requests that will never be learned.
     own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
     if (number === 0) {
       for (const timetable of timetables) void runTimetable(router.methods, timetable, partition.stopping);

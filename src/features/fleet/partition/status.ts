@@ -17,6 +17,7 @@ export function mergeStatus(parts: readonly FlowStatus[]): FlowStatus {
     agents: [...agents.values()].map(mergeAgent),
     whole: { ...latencies(wholes), done: sum(wholes, ({ done }) => done), slo: wholes[0]?.slo ?? null },
     budget: mergeBudget(parts),
+    // Only one partition holds the output log. The fallback is an empty range.
     outputs: parts.find(({ outputs }) => outputs.last > 0)?.outputs ?? { first: 1, last: 0 },
   };
 }

@@ -32,8 +32,8 @@ const MIGRATIONS = [
   ) WITH (fillfactor = 20)`,
 ];
 
-// Inserts claims, and returns the partition of each. An existing claim wins unless it has expired. A claim lasts 25 hours, so
-// that it outlives the partition's own record of the key, which lasts a day from the message's arrival.
+// Inserts claims, and returns the partition of each. An existing claim wins unless it has expired. A partition remembers an
+// idempotency key for a day after the message arrived, so a claim lasts 25 hours to outlive that.
 const CLAIM = `INSERT INTO skein.fleet_key AS k SELECT hash, partition, now() + interval '25 hours'
   FROM unnest($1::uuid[], $2::smallint[]) AS claim (hash, partition) ORDER BY hash
   ON CONFLICT (hash) DO UPDATE SET
@@ -44,12 +44,12 @@ const EXPIRE_MAX = 10_000;
 const EXPIRE = `DELETE FROM skein.fleet_key WHERE hash IN
   (SELECT hash FROM skein.fleet_key WHERE expires_at < now() LIMIT ${EXPIRE_MAX} FOR UPDATE SKIP LOCKED)`;
 
-const GRANT_MS = 50; // a node requests at once as many attempts as the rate allows in this time, up to the burst size
+const GRANT_MS = 50; // a node reserves attempts in batches: as many as the rate allows in this time, but at most the burst size
 const RESERVE_MS = 1_000; // how far into the future a node may reserve attempts; reservations make the nodes take turns
 const NOW_MS = 'extract(epoch FROM statement_timestamp())::numeric * 1000';
-// Reserves attempts with the generic cell rate algorithm (GCRA). $4 is the number of attempts times the interval between two
-// attempts, and $5 is the burst size times that interval. Returns how long to wait, or no row if the wait would exceed
-// `RESERVE_MS`.
+// Reserves attempts with the generic cell rate algorithm (GCRA), in which `due_ms` is the theoretical arrival time. With the
+// interval between two attempts as the unit, $4 is the number of attempts and $5 is the burst size, both converted to
+// milliseconds. Returns how long to wait, or no row if the wait would exceed `RESERVE_MS`.
 const TAKE_RATE = `INSERT INTO skein.fleet_rate AS r VALUES ($1, $2, $3, ${NOW_MS} + $4::numeric)
   ON CONFLICT (fleet, agent, "limit") DO UPDATE SET due_ms = greatest(r.due_ms, ${NOW_MS}) + $4::numeric
     WHERE r.due_ms + $4::numeric - $5::numeric <= ${NOW_MS} + ${RESERVE_MS}
@@ -125,6 +125,7 @@ export class FleetTables {
   /** Claims idempotency keys, and returns the partition that each was first claimed for. */
   async claim(claims: readonly KeyClaim[]): Promise<number[]> {
     const hashes = claims.map(({ type, key }) => sha256Hex(`${this.#fleet} ${type} ${key}`).slice(0, 32));
+    // Reversed, so that the first claim wins if a key occurs twice in the list.
     const first = new Map(claims.map(({ partition }, i) => [hashes[i]!, partition] as const).toReversed());
     const rows = await this.#query<{ hash: string; partition: number }>(CLAIM, [[...first.keys()], [...first.values()]]);
     const claimed = new Map(rows.map(({ hash, partition }) => [hash, partition]));
@@ -135,7 +136,7 @@ export class FleetTables {
     while ((await this.#query(`${EXPIRE} RETURNING 1`, [])).length === EXPIRE_MAX) this.#closed.throwIfAborted();
   }
 
-  /** Resolves with a number of attempts once the cluster's rate limit lets them start. */
+  /** Reserves a batch of attempts within the agent's cluster-wide rate limit. Resolves with their number once they may start. */
   async takeRate(agent: string, limit: RateLimit): Promise<number> {
     const [intervalMs, burst] = [limit.perMs / limit.max, burstSize(limit)];
     const count = Math.max(1, Math.min(burst, Math.floor(GRANT_MS / intervalMs)));

@@ -10,6 +10,7 @@ import { agent } from '../../flow/open.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 
+/** A tick that is less late than this is sent regardless of `catchUp`. */
 const ON_TIME_MS = 60_000;
 const TICKS_PER_MESSAGE = 100;
 /**
@@ -111,8 +112,9 @@ export function scheduleAgent(timetables: readonly Timetable[]): Agent {
     const timetable = timetables.find(({ name }) => name === report.schedule);
     if (timetable === undefined) return ctx.setState(null); // the schedule was removed while the report was queued
     const pattern = `${timetable.cron} ${timetable.timeZone}`;
-    // `after` is the time up to which ticks have been emitted. A new or changed schedule, or one after a clock correction, starts
-    // from the reported time and has no ticks to catch up.
+    // The stored `after` is the time up to which ticks have been emitted. If that time or the report's is far in the future, the
+    // clock has been corrected, and that time is ignored. A schedule that is new, has changed or follows a correction starts from
+    // the reported time, so it has no ticks to catch up.
     const isCorrected = ctx.state.after - ctx.now > CORRECTION_MS;
     const reported = report.now - ctx.now > CORRECTION_MS ? ctx.now : report.now;
     const after = ctx.state.pattern === pattern && !isCorrected ? ctx.state.after : reported;
@@ -120,6 +122,7 @@ export function scheduleAgent(timetables: readonly Timetable[]): Agent {
     const ticks = timetable.due(after, now);
     for (const tick of ticks) ctx.emit(timetable.contract, timetable.dataAt(tick));
     const hasMore = ticks.length === TICKS_PER_MESSAGE;
+    // Send the report to this agent again, to emit the next batch of ticks.
     if (hasMore) ctx.emit(ClockReport, report);
     ctx.setState({ pattern, after: hasMore ? ticks.at(-1)! : now });
   });

@@ -28,9 +28,10 @@ export interface StoredPartition {
 }
 
 /**
- * Returns, in order, every partition that was ever opened, with the records that one actor has in the given tables. A fleet may
- * have a separate database for each region. Each database is read in one consistent snapshot, and the partitions of an
- * unreachable one are left out; see `unreadRegions`.
+ * Returns every partition that was ever opened, in order, each with the records of `actor` in `tables`.
+ *
+ * A fleet may have a separate database for each region, and each database is read in one consistent snapshot. If a database is
+ * unreachable, its partitions are left out; see `unreadRegions`.
  */
 export async function readPartitions(
   link: Link,
@@ -70,9 +71,9 @@ export async function unreadRegions(link: Link): Promise<string[]> {
 }
 
 /**
- * Returns the budget accounts (what each partition has spent), by budget and then by partition. A budget is named after its
- * agent, or by the constant `WHOLE` for the fleet. The main database has copies of the regions' accounts, so no other database is
- * needed.
+ * Returns the budget accounts (what each partition has spent), by budget name and then by partition. An agent's budget has the
+ * agent's name, and the fleet's budget has a reserved name. Only the main database is read, because it has copies of the regions'
+ * accounts.
  */
 export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<string, Map<string, Account>>> {
   const rows = await readStoredAccounts(link.database, link.fleet.name);
@@ -106,7 +107,7 @@ export async function readStoredDecisions(
   return { length: Number(row!.length), decisions: decisionsAmong(entries) };
 }
 
-/** Gives access to a partition's large payloads. A read fails at once during a database outage. */
+/** Gives access to a partition's blobs. The signal is already aborted, so a read fails at once during a database outage. */
 export async function storedBlobs(link: Link, { database }: StoredPartition): Promise<Pick<Blobs, 'get'>> {
   return postgresBlobs(database, link.fleet.name, AbortSignal.abort(), await link.cipher());
 }

@@ -47,6 +47,7 @@ export async function startRegions(
   const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
   const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
   try {
+    // If the fleet has agents defined with `shard()`, check that requests for them are stored in their own region.
     const [shard] = findShardSupport(agents);
     const registeredRegions = configuredRegions.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
     shard?.checkResidency(agents, [
@@ -96,9 +97,9 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
         cipher: await node.cipher(),
         owner: fleet.name,
         lost,
-        // The lease is in another database, so this transaction cannot lock it. That is safe, because the transaction has locked
-        // the host's row: a node that gets the lease after this check waits for that lock, and so gets a higher incarnation
-        // number. This node's commits are then rejected.
+        // Decides whether this node may open the store. The lease is in another database, so this transaction cannot lock it, and
+        // another node may take it right after the check. That is safe, because the transaction has locked the host's row. The
+        // other node must wait for that lock, so it gets a higher incarnation number, and this node's commits are then rejected.
         async mayOpen(transaction) {
           await checkRegion(transaction, database.name, fleet, region);
           await checkProgress(transaction, database.name, main, fleet.name, host.name);
@@ -111,8 +112,8 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
 }
 
 /**
- * Periodically copies the region's commit numbers and budget accounts to the main database. Returns a function that stops after
- * one last copy.
+ * Periodically copies the region's commit numbers and budget accounts to the main database. `checkProgress` uses the commit
+ * numbers to detect a regional database that has lost commits. Returns a function that stops after one last copy.
  */
 function copyProgress(node: ClusterNode, region: string, database: Database): () => Promise<void> {
   const copy = progressCopier(database, node.database, node.fleet.name);

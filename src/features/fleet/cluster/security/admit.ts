@@ -17,6 +17,7 @@ import type { SecurityOptions } from './options.ts';
 import { changeSecurity, type SecurityRow } from './tables.ts';
 
 const WATCH_MS = 1000;
+/** The error codes that stop the node when polling finds them. */
 const FATAL: ReadonlySet<string> = new Set(['revoked', 'key-required']);
 
 export interface AdmitOptions {
@@ -51,7 +52,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   const { database, fleet, name, session, security } = options;
   const credentials = readCredentials(security);
   const { spiffeId } = credentials;
-  // Check the master key first, so that a missing or wrong one does not use up the single-use join token.
+  // Open the keyring first, so that a missing or wrong master key does not use up the single-use join token.
   const fields = security.encrypt === 'fields' ? options.fields : null;
   const openKeyring = (): Promise<Keyring | null> => Keyring.open(database, fleet, security.keySource, fields);
   const existingKeyring = await openKeyring();
@@ -59,6 +60,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   const secret = memberSecret(options.directory);
   await changeSecurity(database, fleet, async (transaction, row) => {
     await enforceTrustDomain(transaction, row, credentials, options);
+    // A `locked` fleet admits a new node only with a join token.
     await enroll(transaction, fleet, row.locked, { name, session, secret, spiffeId, token: security.joinToken });
   });
   const hasEnabledEncryption =

@@ -1,4 +1,7 @@
-/** Reads and checks the PEM files of a process, and takes its SPIFFE id from its certificate. */
+/**
+ * Reads and checks the TLS certificate, key and certificate authorities (PEM files) of a cluster's process. It also extracts the
+ * process's SPIFFE id, the workload identity in the certificate.
+ */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
@@ -75,8 +78,8 @@ export function requireTrustDomain(domain: string, credentials: Credentials, { t
 }
 
 /**
- * Returns the certificate's SPIFFE id, or null. An X.509-SVID has exactly one URI SAN. Node escapes the commas inside a name, so
- * splitting at them is safe.
+ * Returns the certificate's SPIFFE id, or null. A SPIFFE certificate (X.509-SVID) has exactly one URI among its subject
+ * alternative names. Node escapes the commas inside a name, so splitting at them is safe.
  */
 function parseSpiffeId({ subjectAltName = '' }: X509Certificate): string | null {
   const uris = subjectAltName.split(', ').filter((name) => name.startsWith('URI:'));

@@ -37,7 +37,8 @@ export class Keyring implements StoreCipher {
   }
 
   /**
-   * Loads the fleet's keys. Returns null if the fleet is not encrypted. With `fields`, `encrypt` encrypts only those fields.
+   * Loads the fleet's keys. Returns null if the fleet is not encrypted. If `fields` is given, the keyring's `encrypt` method
+   * encrypts only the JSON properties with those names.
    *
    * @throws SkeinError with the code `key-missing` or `key-wrong`.
    */
@@ -116,8 +117,9 @@ export async function enableEncryption(database: Database, fleet: string, source
 }
 
 /**
- * Rewraps every data key. With `to`, it wraps them under that new master key. Otherwise it wraps them under the current version
- * of the same master key, and adds a new data key. Returns the number of the newest data key.
+ * Rotates keys, and returns the number of the newest data key.
+ * - With `to`, it replaces the master key: every data key is rewrapped under the master key at that source.
+ * - Without `to`, it adds a new data key, and rewraps the others under the current version of the same master key.
  */
 export async function rotateKeys(database: Database, fleet: string, source: string | undefined, to?: string): Promise<number> {
   await migrateSecurity(database);

@@ -43,8 +43,10 @@ export async function enroll(transaction: Queryable, fleet: string, isLocked: bo
   );
   const revoked = known.find(({ isRevoked }) => isRevoked);
   if (revoked !== undefined) throw revokedError(fleet, revoked.name);
-  // A node is already a member if its secret is known under its name. It may also bring a known secret under a new name, but only
-  // while no node with that secret is in the roster. Otherwise a copy of a state directory could become a second member.
+  // A node is already a member in either of two cases:
+  // - Its secret is known under its name.
+  // - Its secret is known under another name, and no node with that secret is in the roster. Without the second condition, a copy
+  // of a state directory could become a second member.
   const isMember = known.some((one) => one.name === name) || (known.length > 0 && !known.some((one) => one.isInRoster));
   if (isLocked && !isMember) await spendToken(transaction, fleet, applicant);
   // Remove this node's former names and, in an unlocked fleet, absent members that joined more than a day ago.

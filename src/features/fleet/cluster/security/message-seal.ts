@@ -12,11 +12,11 @@ import { asBuffer, StreamKey } from '../../../../runtime/embedded/crypto/stream-
 
 const HEADER_BYTES = 10;
 const AGE_MS_MAX = 60_000;
-const REMEMBERED_MAX = 4096; // counters kept per sender; a message that arrives after more later ones may be rejected
+const REMEMBERED_MAX = 4096; // counters kept per sender; a message that is overtaken by more messages than this may be rejected
 /** Before sealing, the key is read again if it was last read this long ago. */
 const FRESH_MS = 2000;
 const WAIT_MS = 200; // the longest wait for a key refresh, so that messages still flow during a database outage
-/** The least time between the reads that messages with a newer generation trigger. */
+/** A message with a newer generation makes this process read the key again, but at most once in this time. */
 const REREAD_MS = 100;
 
 export interface MessageKey {

@@ -38,6 +38,7 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
       // decryption restores it unchanged.
       const sealsWholeValue = isField || text.includes(PREFIX);
       if (sealsWholeValue || nestedKeys.some((name) => text.includes(name))) {
+        // Otherwise the string may be JSON text that contains a listed field. Descend into it if possible, or else seal it whole.
         const inner = sealsWholeValue ? null : jsonInside(text);
         result += json.slice(copiedUpTo, start);
         result += inner === null ? sealWhole(json.slice(start, end), seal) : JSON.stringify(sealFields(inner));
