@@ -29,7 +29,7 @@ export async function planRetry(
   letter: DeadLetter,
   from?: string,
 ): Promise<RetryPlan | string | null> {
-  // An `own` dead letter is a message that one of the host's own actors gave up.
+  // The kind `own` marks a message that was sent within the host. Only such a dead letter can come from a handler.
   const isOfHandler = host.startsWith('host/flow/') && letter.kind === 'own' && letter.audience.includes(`/${FLOW_ACTOR}/`);
   const partition = isOfHandler ? (await open())?.partitions.find(({ ledger }) => ledger === host) : undefined;
   if (partition !== undefined) return readRetryPlan(partition, letter, from);

@@ -160,7 +160,7 @@ export class FleetGathers {
     if (isLocal) return localTargets;
     const agentTargets = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
     const targets = [...agentTargets, ...localTargets, ...remoteMembers];
-    // The mesh's current health may forbid the gather.
+    // While the mesh is degraded, it admits only gathers that are important or small enough.
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     return accounts.observeGather(request, targets, ended);
   }
