@@ -25,8 +25,10 @@ export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output
 
 /**
  * An output in the log. Outputs are numbered consecutively, so a gap normally means that the consumer has missed outputs that
- * expired. Erasure also leaves gaps. After such a gap, `follows` gives the number that the consumer's cursor should have: that of
- * the previous output, or of the last expired one.
+ * expired. But erasure leaves gaps too, which are harmless.
+ *
+ * The output after such a gap has `follows`, the number that the consumer's cursor must have. That is the number of the previous
+ * stored output or, if there is none, of the last expired one.
  */
 export type LoggedOutput = FlowOutput & { readonly follows?: number };
 

@@ -203,8 +203,7 @@ export interface ShardProbe {
 export interface ShardSupport {
   readonly goals: readonly FeatureFlag[];
   /**
-   * Called on the first shard of a fleet. Returns the built-in agents that the shards need, and throws if `agents` are
-   * inconsistent.
+   * Returns the built-in agents that the shards need, and throws if `agents` are inconsistent. Only the first shard's is called.
    */
   companions(fleet: string, agents: readonly Agent[]): Agent[];
   /** Throws if requests would leave one of these regions, which have databases of their own. */

@@ -1,11 +1,12 @@
 /**
- * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler, batches the handler's requests
- * to the flow actor, and passes the handler each committed entry of its step log, which records its steps and their results.
+ * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler and batches its requests to the
+ * flow actor. It also passes the handler each committed entry of its *step log*, which records its steps and their results.
  *
- * An item is one message at one agent, with the key `<agent>/<message id>`. In this file, a run is one call of the handler for an
- * item. A handler is suspended when it waits only for a sleep, signal or call; its run then ends. After a failed commit the host
- * reloads the actor from its records, while runs that have already started keep executing. A stream writer stores the chunks that
- * a handler streams to clients.
+ * - An item (one message at one agent) has the key `<agent>/<message id>`.
+ * - A *run*, in this file, is one call of the handler for an item. It ends early if the handler is *suspended*, because it waits
+ * only for a sleep, signal or call.
+ * - After a failed commit the host *reloads* the actor from its records. Runs that have already started keep executing.
+ * - A *stream writer* stores the chunks that a handler streams to clients.
  */
 import { once } from 'node:events';
 import { host } from '../../core/contracts/index.ts';
@@ -49,7 +50,8 @@ const BATCH_CHARS_MAX = 400_000;
 const KEPT_HANDLERS_MAX = 1_024;
 /** An item becomes a dead letter once the store has rejected this many commits that contained only that item's writes. */
 const STORE_REJECTIONS_MAX = 2;
-// How long a batch is limited to one item after a rejected commit; longer than the host commits inputs singly.
+// For this long after a rejected commit, each batch has the requests of only one item. The host also commits inputs one at a time
+// after a rejection, and this period has to outlast that.
 const ISOLATING_MS = 15_000;
 
 export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew'>) => Promise<RunOutcome>;
@@ -72,7 +74,10 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
-  /** In a cluster: runs a message that is suspected of crashing the process under a lock, so that a crash can be attributed. */
+  /**
+   * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
+   * suspect runs at a time and a crash can be attributed.
+   */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
@@ -129,6 +134,7 @@ export class FlowActivities {
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       reservationOf: (id) =>
         port.ask(FLOW_ACTOR, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
+      // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
@@ -168,6 +174,7 @@ export class FlowActivities {
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
         (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
+      // The table `release` has the state of each agent's canary.
       } else if (table === 'release') this.#releases.set(key, JSON.parse(value) as Release);
       else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
         this.#cancelled.add(key);
@@ -208,6 +215,7 @@ export class FlowActivities {
       if (this.#isHeld?.() === false) return { interrupted: true };
       this.#runsAtLoad.delete(key);
       const release = this.#releases.get(plan.name);
+      // Do not start a canary version that has been rolled back since the run was scheduled, unless the agent is at-most-once.
       if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
       const rejections = this.#storeRejections.get(key);
@@ -288,8 +296,8 @@ export class FlowActivities {
   }
 
   /**
-   * A dead letter's step log is retained so that it can be retried. Tells the actor which dead letters have been dropped or
-   * evicted, even while the flow was closed, so that it deletes those logs.
+   * The actor retains a dead letter's step log, so that a retry can continue from it. This tells the actor which dead letters no
+   * longer exist, so that it deletes their logs. After a load, that includes those removed while the flow was closed.
    */
   #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
     const isDeadLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ACTOR;

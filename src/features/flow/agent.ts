@@ -98,8 +98,8 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
    */
   readonly timeoutMs?: number;
   /**
-   * A message becomes a dead letter after this many attempts in which the handler finished no further step or other operation.
-   * May be `Infinity`. Default: 5.
+   * A message becomes a dead letter after this many failed attempts without progress. The count restarts whenever the handler
+   * finishes a step or another operation. May be `Infinity`. Default: 5.
    */
   readonly maxAttempts?: number;
   /** The pauses between attempts. An error's `retry-after` is added. Default: random, up to 100 ms at first and 10 s at most. */
@@ -147,8 +147,8 @@ export interface CanaryOptions<H> {
   /** The percentage of messages that it starts with, chosen by ordering key: 1 to 50. Default: 5. */
   readonly share?: number;
   /**
-   * The percentage of all messages that the new version may cause to fail. Its share grows only when its results so far show that
-   * the larger share stays within this limit. Default: 1.
+   * The most that the new version may cause to fail, as a percentage of all messages. Its share grows only when its results so
+   * far show that the larger share would stay within this limit. Default: 1.
    */
   readonly maxFailurePercent?: number;
   /** @deprecated Use `version`. */
@@ -445,8 +445,8 @@ function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, is
 }
 
 /**
- * The stored version id includes a hash of the handler's source, so that a corrected handler gets a new trial after a rollback.
- * `costMax` is in failures per million messages.
+ * Builds the plan of a canary. Its version id (`edition`) includes a hash of the handler's source, so that a corrected handler
+ * gets a new trial after a rollback. `costMax` is `maxFailurePercent` in failures per million messages.
  */
 function buildCanaryPlan(name: string, canary: Partial<CanaryOptions<unknown>>): CanaryPlan {
   const owner = `canary of agent ${name}`;

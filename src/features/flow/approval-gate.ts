@@ -1,14 +1,15 @@
 /**
- * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the start of the activity, and the
- * delivery of its message. Both are checked against the host's active policy and against the restriction, which is an additional
- * policy that the program supplies.
+ * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the *start* of the activity, and the
+ * *delivery* of its message. Both are checked against the host's *active* policy and against the *restriction*, an additional
+ * policy that the user's program supplies.
  *
  * The verdicts, from mildest to strictest, are `allow`, `trim` (allow with reduced values), `ask` (wait for approval) and `deny`.
  * The strictest verdict wins, and a verified approval turns `ask` into `allow`.
  *
- * A gated message is one whose contract has the risk `gated`; it is also checked when it is sent. System agents (`skein-...`) are
- * agents that Skein adds to the flow. Two of them, `OUTPUT_AGENT` and `TOOL_AGENT`, receive the outputs and tool calls that need
- * a verdict.
+ * A *gated* message is one whose contract has the risk `gated`. It is checked a third time, when it is sent.
+ *
+ * *System agents* (`skein-...`) are agents that Skein adds to the flow. An output or a tool call has no receiving handler at
+ * which it could wait for a verdict, so it is routed to the system agent `OUTPUT_AGENT` or `TOOL_AGENT`.
  */
 import type { PolicyAction, PolicyGate, SelectiveGate } from '../../core/governance/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
@@ -126,9 +127,8 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Decides whether a handler may start. It combines the verdicts on the start and on the delivery. If the message needs
-   * approval, the verdict is `ask` until a decision is stored, whose hash and signature are then verified. A payload in a blob is
-   * loaded only if a rule may read it.
+   * Decides whether a handler may start, by combining the verdicts on the start and on the delivery. If the message needs
+   * approval, the verdict is `ask` until a person's approval is stored. That approval's hash and signature are then verified.
    */
   #decideStart(action: Action): Decision {
     const { active, restriction, names, load } = this.#options;
@@ -140,6 +140,7 @@ export class FlowGate implements Gate {
     const data = (): Json => (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
     const receiver = names.agent(agent);
     const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
+    // Load a payload from its blob only if a rule may read it.
     const needsPayload =
       referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
     const start: PolicyAction = {
@@ -150,9 +151,12 @@ export class FlowGate implements Gate {
     const first = active.decide(start);
     const others = this.#decideDelivery(action, message.type, names.sender(message.source), receiver, data);
     if (isRestricted) others.push(evaluateRestriction(restriction, start));
+    // A tool call can ask for approval by itself, with the option `approval` of `ctx.authorize`.
     const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
     if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
     const decision = strictest(first, others);
+    // Once approval was requested, or the message was marked as held when it was sent, it needs approval whatever the policy now
+    // says.
     if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
     const { id, policy } = first;
     if (approval?.decision?.decision !== 'approve') {
@@ -185,6 +189,7 @@ export class FlowGate implements Gate {
       outputs.has(action.name) ? this.#decideDelivery(action, action.name, sender, names.outside, data) : [],
     );
     const { id, policy, reason } = decision;
+    // A payload in a blob cannot be trimmed, so it is denied.
     if (first.verdict === 'trim' && isInBlob) return { verdict: 'deny', id, policy, reason: first.reason };
     if (decision.verdict !== 'ask') return decision;
     return first.verdict === 'trim'
@@ -193,8 +198,9 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Evaluates the delivery of a message. In a flow that is not part of a fleet, only rules annotated `@approval` apply to
-   * deliveries, because its other rules were not written for them.
+   * Evaluates the delivery of a message. In a flow that is not part of a fleet, only rules annotated `@approval` apply, because
+   * its other rules were not written for deliveries. With `granted`, a delivery needs no `permit` rule, but a `forbid` rule still
+   * denies it.
    */
   #decideDelivery(
     { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,

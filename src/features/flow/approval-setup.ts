@@ -1,7 +1,9 @@
 /**
  * Connects a flow's approvals to its host: wraps the policy gate, verifies and delivers operators' decisions, calls `onApproval`,
- * and reports metrics for approvals and budgets. The restriction, or the program's own policy, is a Cedar policy that applies in
- * addition to the host's active policy.
+ * and reports metrics for approvals and budgets.
+ *
+ * The user's program can supply a Cedar policy that applies in addition to the host's active policy. The code calls it the
+ * `restriction`, or the program's *own policy*.
  */
 import { basename, dirname, join } from 'node:path';
 import { flow } from '../../core/contracts/index.ts';
@@ -108,11 +110,12 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     await Promise.resolve(); // call back outside the host's turn
     await onApproval?.(await requestFor(record));
   };
-  // Follows a committed approval record, and calls `onApproval` for a new undecided request. `loaded` means that the record was
-  // only read from the store.
+  // Updates `waiting` and `applied` from a committed approval record, and calls `onApproval` for a new undecided request.
+  // `loaded` means that the record was only read from the store, so the request is not new.
   const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
     if (record?.decision != null) applied.add(record.decision.signature);
     if (applied.size > SIGNATURES_KEPT) applied.delete(applied.values().next().value!);
+    // The record was deleted, or has a decision.
     if (record?.decision !== null) return void waiting.delete(messageId);
     if (!loaded && !waiting.has(messageId))
       notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${errorMessage(error)}`));

@@ -1,6 +1,7 @@
 /**
  * Lists the messages that wait for approval in a state directory, and approves or rejects them, whether their flow is running or
- * not. Expected failures are returned as an `Outcome`, which `refuse(kind, message, details, suggested next step)` builds.
+ * not. Expected failures are returned as an `Outcome` instead of thrown. `refuse` builds one from a kind, a message, details and
+ * a suggested next step.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -201,7 +202,8 @@ export function findApproval(
   for (const flow of flows) {
     const record = flow.records.find((one) => one.id === id);
     if (record === undefined) continue;
-    // The second argument stands in for a decision with the record's own hash, so only the record's state is checked.
+    // `findUndecidable` compares a decision's hash with the record's. Pass the record as both, to check only that it is
+    // undecided.
     const problem = findUndecidable(record, record);
     return problem === null ? { ok: true, value: { flow, record } } : refuse('refused', problem, [], REVIEW);
   }

@@ -1,15 +1,16 @@
 /**
  * Detects when the branches of a `Promise.all` in a replayed handler have swapped their work, so that they would receive each
- * other's stored step results. For example, two workers take items from a shared queue after I/O outside any step. Worker 0 got
- * item A in the first run, but gets item B in the replay, and would receive the result for A.
+ * other's stored step results. For example, two workers take jobs from a shared queue after I/O outside any step. Worker 0 got
+ * job A in the first run, but gets job B in the replay, and would receive the result for A.
  *
- * Here, a run is one call of the handler, and an operation is a step or a call. The step log stores the operations by position
- * (`at`). The workers' operations look exactly like those of a `map` over the items, so only the values that they use reveal a
- * swap. Before an operation starts, it is therefore announced: hashes of its captured variables are stored in the step log as its
- * `inputs`.
+ * Here, a *run* is one call of the handler, and an *operation* is a step or a call. The step log stores the operations by
+ * position (`at`). Names and positions look the same whether or not the workers have swapped, so only the values that they use
+ * reveal it. Before an operation starts, it is therefore *announced*: hashes of its captured variables are stored in the step log
+ * as its `inputs`.
  *
- * Values may legitimately differ in a later run (a fresh token, a stock level). A swap is therefore reported only if a value has
- * moved to another branch, and all earlier values of that variable have appeared again.
+ * Values may legitimately differ in a later run (a fresh token, a stock level). A swap is therefore reported only if both hold:
+ * - A value has moved to another branch.
+ * - All earlier values of that variable have appeared again.
  *
  * Some values cannot be read, such as a function's `this`; `isPartial` marks that. Such steps count as swapped if they start in a
  * different order and no readable value tells them apart.
@@ -46,16 +47,16 @@ export class BranchInputs {
   /** By hash: the operation that used the value in earlier runs, or null if several branches did. */
   readonly #previousUsers = new Map<string, LoggedOperation | null>();
   /**
-   * By hash of a value: `#lost` has the operation that used it in earlier runs but not now, and `#gained` the operation that uses
-   * it now but did not before.
+   * By hash of a value: the operation that used it in earlier runs but does not now. `#gained` is the reverse: the operation that
+   * uses it now but did not before.
    */
   readonly #lost = new Map<string, Use>();
   readonly #gained = new Map<string, Use>();
   /** By hash: the branch that uses the value in this run, or null if several do. */
   readonly #seen = new Map<string, string | null | undefined>();
   /**
-   * By operation name: the highest log position among the operations of this run. A lower position after it shows a change of
-   * order.
+   * By operation name: the highest log position that this run has started. If a lower position starts later, the order has
+   * changed.
    */
   readonly #furthest = new Map<string, number>();
   /** The log positions of new operations that may use values which cannot be read. */
@@ -107,8 +108,8 @@ export class BranchInputs {
     if (isNew && captured.isPartial) this.#partial.add(at);
     // The values that this operation used in earlier runs, but does not use now.
     const lost = stored?.filter((hash) => !names.has(hash)) ?? [];
-    // Find the values that this operation has taken over from earlier runs. If it has no stored inputs, count only values that a
-    // single branch used, since a value that several branches used is not a work item.
+    // The values that were used elsewhere in earlier runs, and that this operation now uses. If the operation has no stored
+    // inputs, count only values that a single branch used, since a value that several branches shared is not one branch's job.
     const gained = [...names.keys()].filter((hash) =>
       stored === undefined ? this.#previousUsers.get(hash) != null : this.#previousUsers.has(hash) && !stored.includes(hash),
     );
@@ -123,6 +124,7 @@ export class BranchInputs {
       if (Object.is(usedValues(from.subject).values.get(name), usedValues(to.subject).values.get(name))) continue;
       this.#moved.set(variableKey(this.#log.operations.get(from.started.at)!, hash), name);
     }
+    // A variable with a moved value is a swap once all of its earlier values have appeared again.
     for (const [variable, name] of this.#moved) {
       const missing = this.#missing.get(variable) ?? [];
       while (this.#seen.has(missing.at(-1)!)) missing.pop();
@@ -137,11 +139,12 @@ export class BranchInputs {
   }
 
   /**
-   * Checks an operation that is about to execute while some announced operations have not been started again. Returns a swap if
-   * it appears to be doing the work of one of those, in a different branch.
+   * Checks an operation that is about to execute, while some operations announced in earlier runs have not been started again.
+   * Returns a swap if it appears to be doing the work of one of those, in a different branch.
    */
   checkUnclaimed({ at, branch, name, inputs = [] }: StartedOperation): Swap | null {
     if (this.#notRestarted.size === 0) return null;
+    // Any moved value counts now, because the operation cannot wait for more evidence.
     for (const variable of this.#moved.values()) return { variable };
     for (const [hash, { started, names }] of this.#gained) {
       const previousUser = this.#previousUsers.get(hash);
@@ -179,6 +182,7 @@ function describeValue(value: unknown, seen: Set<unknown>): string {
   return `{${fields.map(([key, field]) => `${key}:${describeValue(field.value, seen)}`).join()}}`;
 }
 
+/** Identifies one variable in all operations of one name: the hash of the variable's name, followed by the operation's name. */
 function variableKey({ name }: LoggedOperation, hash: string): string {
   return hash.slice(0, HASH_CHARS.name) + name;
 }

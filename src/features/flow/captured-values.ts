@@ -10,6 +10,7 @@ import { errorMessage } from '../../core/kernel/index.ts';
 
 const VALUES_MAX = 64;
 const NESTING_MAX = 2;
+/** The inspector's object group, so that all handles of one inspection can be released together. */
 const GROUP = 'skein';
 const NAME = String.raw`[\p{ID_Start}$_][\p{ID_Continue}$]*`;
 const IDENTIFIER = new RegExp(NAME, 'gu');
@@ -36,9 +37,11 @@ export interface Captured {
 }
 
 /**
- * Collects the variables and fields that the source of `fn` mentions, and its bound arguments. Captured functions are searched in
- * the same way, up to `NESTING_MAX` levels, with `captured` and `path` carrying the state. At most `VALUES_MAX` values are kept,
- * and those that the source names come first.
+ * Collects the values that `fn` uses: the captured variables and fields that its source mentions, and its bound arguments. A
+ * captured function is searched recursively, up to `NESTING_MAX` levels; `captured` and `path` are the state of that recursion.
+ *
+ * At most `VALUES_MAX` values are kept. Those that the source names come first, before the other fields of objects that it uses
+ * as a whole.
  */
 export function capturedValues(
   fn: Function,

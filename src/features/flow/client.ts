@@ -3,10 +3,12 @@
  * the flow actor through a `FlowPort`, whose `say` sends a message and whose `ask` runs a query. It waits for commits and never
  * for a timer, so it also works in virtual time.
  *
- * A caller can address a message by its internal id, or by a chosen id (`name`) that the sender gave it, from which the internal
- * id is derived. A message has one part (`MessagePart`) for each agent that receives it. A gated contract is one whose messages
- * must pass the policy gate. The actor's receipt for a message includes a checksum of its data, so `isReceiptForOther` detects an
- * idempotency key that was reused with different data.
+ * - A caller can address a message by its internal id, or by a *chosen id* (`name`) that the sender gave it. The internal id is
+ * derived from the chosen one.
+ * - A message has one *part* (`MessagePart`) for each agent that receives it.
+ * - A *gated* contract is one whose messages must pass the policy gate.
+ * - The actor answers a message or signal with a *receipt*: its answer (`receiptAnswer`) plus a checksum of the data. A duplicate
+ * gets the first receipt, so `isReceiptForOther` detects an idempotency key that was reused with different data.
  */
 import { flow as contracts, host as own } from '../../core/contracts/index.ts';
 import {
@@ -109,6 +111,8 @@ export function acceptInput(
   // A gated contract is passed through, so that the host can reject it with the reason that its policy gate gives.
   const contract = given.risk === 'gated' ? given : requireInputContract(inputs, type);
   const value = acceptPayload(data, type, contract);
+  // The idempotency key is the first that exists of: the `key` option, the contract's idempotency field, the chosen id, and the
+  // message's own id.
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
   const name = options?.name;
   const idempotencyKey = boundedKey(
@@ -129,7 +133,7 @@ export function idempotencyKeyForName(name: string | undefined): string | undefi
 
 /**
  * Validates the options of `retry`. Returns the step to start from, an empty string to restart from the top, or undefined to
- * continue. A number is ignored, because `keys.map(flow.retry)` passes the array index.
+ * continue. A number in place of the options is ignored, because `keys.map(flow.retry)` passes the array index.
  */
 export function acceptRetryOptions(options: RetryOptions | undefined): string | undefined {
   if (options === undefined || typeof options === 'number') return undefined;
@@ -215,8 +219,8 @@ export class FlowClient {
   }
 
   /**
-   * Waits for the result of an input. Pass `sent` while the input is still being sent: watching from the start saves reading the
-   * result from the store.
+   * Waits for the result of an input. If the input is still being sent, pass that promise as `sent`. The commits are then watched
+   * from the start, which saves reading the result from the store.
    */
   result(given: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
     return this.#withResolvedId('result', given, async (id) => {
@@ -453,6 +457,7 @@ export class FlowClient {
    */
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
     const { type, value, id, idempotencyKey, to, options } = input;
+    // The envelope's `subject` carries the send options or, without options, the addressed agent.
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
     // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
     // for an existing message with that id.
@@ -467,6 +472,7 @@ export class FlowClient {
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closingError();
     const answer = await this.#admission.admit(() =>
+      // A message whose own contract is not durable is wrapped in `TakeAnyIntent`, which is.
       contract.durability === 'durable'
         ? this.#port.say(contract, stored, sendOptions)
         : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
@@ -475,6 +481,7 @@ export class FlowClient {
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
     const firstId = receiptAnswer(answer) as Id;
+    // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first message, so the checksum decides.
     if ((firstId === id && existingParts === null) || !isReceiptForOther(answer, type, stored)) return { id: firstId };
     return { id: firstId, conflict: true };
   }
@@ -499,8 +506,10 @@ export class FlowClient {
   }
 
   /**
-   * Loads the result of an input, which has one record for each agent that handled it. The result of the agent that offers the
-   * contract is preferred. If there is no such agent, a failure is preferred, and then the first value that is not null.
+   * Loads the result of an input, which has one record for each agent that handled it. In order of preference, it uses:
+   * 1. the record of the agent that offers the contract
+   * 2. a failure
+   * 3. the first value that is not null
    */
   async #loadResult(id: string, last: ResultRecord | null): Promise<Json> {
     const records =

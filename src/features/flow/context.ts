@@ -37,8 +37,10 @@ export interface SpendReport extends Spend {
 export interface StepOptions {
   /**
    * How many times to try the function before the step throws. May be `Infinity`. If the handler does not catch that error, the
-   * message becomes a dead letter. Default: the agent's `maxAttempts` if `backoff` is given. Without either option, a failed step
-   * is retried by running its handler again.
+   * message becomes a dead letter.
+   *
+   * If only `backoff` is given, the default is the agent's `maxAttempts`. With neither option, the step has no attempts of its
+   * own, and is retried by running its handler again.
    */
   readonly maxAttempts?: number;
   /** The durable pauses between the step's attempts. An error's `retry-after` is added. Default: that of the agent. */
@@ -100,8 +102,10 @@ export interface AgentRuntime {
 }
 
 /**
- * The context of one run of a handler, with the state `M`, the outputs `O` and the message `G`. After a wait, a failure or a crash the handler runs
- * again from the top, and the steps, waits and calls that have ended return their stored results.
+ * The context of one run of a handler. `M` is the type of its state, `O` its output contracts and `G` its message.
+ *
+ * After a wait, a failure or a crash, the handler runs again from the top. The steps, waits and calls that have ended then return
+ * their stored results.
  */
 export interface AgentContext<M = unknown, O extends Contract = Contract, G extends FlowMessage = FlowMessage> {
   /** Emits a copy of the data. All messages are committed together when the handler returns, and none if it throws. */
@@ -117,8 +121,10 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   /** Another name for `setState`. */
   readonly remember: (memory: M | null) => void;
   /**
-   * Runs a function once and stores its result: JSON, `Date`, `Map`, `Set`, `bigint`, bytes or `Error`. Resolves when the result is durable. If the function
-   * throws, so does the step, and the next attempt runs it again unless the handler caught the error and went on.
+   * Runs a function once and stores its result: JSON, `Date`, `Map`, `Set`, `bigint`, bytes or `Error`. Resolves when the result
+   * is durable.
+   *
+   * If the function throws, so does the step. The next attempt runs it again, unless the handler caught the error and went on.
    *
    * @example
    * const draft = await ctx.step('draft', ({ signal }) => askModel(ticket.text, { signal }));

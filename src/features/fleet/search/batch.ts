@@ -1,10 +1,10 @@
 /**
  * Applies journaled commits to the rows of a partition's message search index, and collects the resulting changes. Does no I/O.
  *
- * A row describes an item, which is one message at one agent. An item's key is `<agent>/<message id>`, and an id has 32
- * characters. A row's `position` is its unique sort key: the time in milliseconds times `POSITIONS_PER_MS`, plus a counter.
- * `OPEN_POSITION` is added while the message is unfinished, so that unfinished messages sort last. A row's `letter` is the key of
- * the message's dead letter, or null.
+ * A row describes one item (one message at one agent), whose key is `<agent>/<message id>`. An id has 32 characters.
+ * - A row's `position` is its unique sort key: the time in milliseconds times `POSITIONS_PER_MS`, plus a counter. `OPEN_POSITION`
+ * is added while the message is unfinished, so that unfinished messages sort last.
+ * - A row's `letter` is the key of the message's dead letter, or null.
  */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import {
@@ -42,17 +42,18 @@ export class IndexBatch {
   }
 
   /**
-   * Applies one commit. A null entry in `items` means that the message has ended. It counts as completed if its handler is in
-   * `returned`, and otherwise as cancelled, unless a dead letter in `letters` then marks it as failed. `views` has the final
-   * attributes of the ended messages.
+   * Applies one commit. A null entry in `items` means that the message has ended, in one of three states:
+   * - failed, if `letters` has a dead letter for it
+   * - completed, if its handler is in `returned` and it was not cancelled
+   * - cancelled otherwise
+   *
+   * `views` has the final attributes of the ended messages.
    */
   apply({ at, items, letters, returned, views }: MessageCommit): void {
     this.position = Math.max(this.position, at * POSITIONS_PER_MS);
     const ended: IndexedRow[] = [];
     for (const [item, entry] of items) {
       const existing = this.#rows.get(item);
-      // Records the current entry of a message. If the message was forwarded to another partition, its row is kept only to make
-      // its idempotency key searchable.
       if (entry !== null) this.#update(item, entry, existing);
       else if (existing !== undefined && existing.position >= OPEN_POSITION) {
         const { isCancelled, attributes } = existing.entry;
@@ -65,6 +66,8 @@ export class IndexBatch {
     for (const [key, letter] of letters) {
       const item = this.#itemOfLetter.get(key) ?? '';
       const existing = this.#rows.get(item);
+      // For a known dead letter, only a deletion (a null `letter`) changes the row. A new dead letter marks its message as
+      // failed.
       if (existing?.letter === key) this.#rows.set(item, { ...existing, letter: letter && key });
       else if (letter !== null && letterAgent(letter) !== undefined) this.#applyFailure(letter, ended);
     }
@@ -77,8 +80,10 @@ export class IndexBatch {
   }
 
   /**
-   * Returns the rows to remove and to add. `secret` is the key for hashing search terms. A finished message without a dead letter
-   * is left out if it is older than the time `prunedBefore`, or if `isListed` hides it from searches.
+   * Returns the rows to remove and to add. `secret` is the key for hashing search terms.
+   *
+   * Unfinished messages and those with a dead letter are always kept. Any other message is left out if it is older than the time
+   * `prunedBefore`, or if it is internal work of a system agent (not `isListed`).
    */
   changes(secret: Secret, prunedBefore: number): Pick<IndexChange, 'removed' | 'added'> {
     const hashes = new Map<string, number>();
@@ -99,6 +104,10 @@ export class IndexBatch {
     };
   }
 
+  /**
+   * Records the current entry of a message. If the message was forwarded to another partition, its row is kept only to make its
+   * idempotency key searchable.
+   */
   #update(item: string, given: Entry, existing: IndexedRow | undefined): void {
     const idempotencyKey = given.idempotencyKey ?? existing?.entry.idempotencyKey;
     const entry = idempotencyKey === given.idempotencyKey ? given : { ...given, idempotencyKey };
@@ -117,8 +126,8 @@ export class IndexBatch {
       .map(({ id, entry }) => this.#rows.get(`${entry.agent}/${id}`)!)
       .filter(({ id, entry }) => entry.agent === failure.agent && (entry.correlation ?? id) === failure.correlation)
       .filter(({ entry }) => entry.state !== 'failed');
-    // Prefer a message that ended without a result, which `apply` has marked as cancelled. Failing that, a letter with the reason
-    // `invalid` belongs to a message whose handler returned an invalid result.
+    // Prefer a message that ended without a result, which `apply` has marked as cancelled. If there is none and the letter's
+    // reason is `invalid`, the handler did return, but its result was invalid.
     const source =
       candidates.find(({ entry }) => entry.state === 'cancelled') ?? (letter.reason === 'invalid' ? candidates[0] : undefined);
     const id = source?.id ?? own;

@@ -23,8 +23,8 @@ import type { Entry } from './entry.ts';
 const TABLES = [ITEM_TABLE, VIEW_TABLE, DEAD_TABLE];
 
 /**
- * The changes of one commit. An item is one message at one agent, with the key `<agent>/<message id>`. A null value is a
- * deletion.
+ * The changes of one commit. `items` is by item key, `<agent>/<message id>`, and `letters` is by the key of the dead letter. A
+ * null value is a deletion.
  */
 export interface MessageCommit {
   /** The commit's time, or 0 if it has no input. */
@@ -68,24 +68,23 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
     if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
     else if (table === ITEM_TABLE)
       commit.items.push([key, record === null ? null : itemEntry(key, record as Json, idempotencyKeys)]);
-    // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key.
+    // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key. Keys with
+    // `STATUS_SUFFIX` hold a status instead, and are skipped.
     else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX))
       commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, record as EndedView);
   }
   return commit;
 }
 
-/**
- * Builds the index entry from an item's stored record. `idempotencyKeys` maps message ids to idempotency keys. `view.name` is the id that
- * the sender chose, and an idempotency key that was derived from it is omitted. `toMessageRow` returns null for a message that
- * was forwarded to another partition.
- */
+/** Builds the index entry from an item's stored record. `idempotencyKeys` maps message ids to idempotency keys. */
 export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMap<string, string | undefined>): Entry {
   const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
     message?: FlowMessage;
   };
   const [id, row, cause] = [item.slice(-32), toMessageRow(item, value), message?.correlation ?? correlation];
+  // `view.name` is the id that the sender chose. Omit an idempotency key that was merely derived from it.
   const idempotencyKey = idempotencyKeys.get(id) === `id/${view?.name}` ? undefined : idempotencyKeys.get(id);
+  // There is no row if the message was forwarded to another partition.
   if (row === null) return { agent, type, state: 'completed', idempotencyKey, isForwarded: true };
   const key = orderingKey === undefined ? undefined : unquoted(orderingKey);
   return {
@@ -104,11 +103,14 @@ export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMa
 }
 
 /**
- * The idempotency key that the sender passed, or the value of the contract's idempotency field, which is stored as
- * `<type>/<JSON value>`. Undefined for a generated key, which is the message's id or starts with `again <id>`.
+ * The idempotency key to index, in one of three forms:
+ * - A generated key, which is the message's id or starts with `again <id>`, gives undefined.
+ * - A key from the contract's idempotency field is stored as `<type>/<JSON value>`, and gives that value.
+ * - A key that the sender passed is returned as it is.
  */
 function chosenKey({ id, idempotencyKey: key, type, data }: Envelope): string | undefined {
   if (key === id || key.startsWith(`again ${id}`)) return undefined;
+  // If the envelope only wraps the message, the message's own contract type is in `data.type`.
   const wrapped = (data as { readonly type?: unknown } | null)?.type;
   const prefix = [type, wrapped].find((one): one is string => typeof one === 'string' && key.startsWith(`${one}/`));
   return prefix === undefined ? key : unquoted(key.slice(prefix.length + 1));

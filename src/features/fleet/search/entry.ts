@@ -1,6 +1,6 @@
 /**
  * An entry of the message search index, which describes one message at one agent, and the terms under which it is found. Terms
- * are stored as keyed hashes. Does no I/O.
+ * are stored only as hashes, under a secret key. Does no I/O.
  */
 import { type DeadLetter, letterMessageId } from '../../../core/contracts/host.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
@@ -26,7 +26,7 @@ export interface Entry {
   readonly errorClass?: string | undefined;
   /** The step that failed. */
   readonly step?: string | undefined;
-  /** Set if it was cancelled and is still stopping or compensating. */
+  /** Set if it was cancelled, and its handler is still stopping or running its undo steps (`ctx.onAbort`). */
   readonly isCancelled?: true | undefined;
   /**
    * Set if another partition handles the message. The entry only keeps the idempotency key, which that partition does not know.
@@ -48,9 +48,10 @@ export const TERMS = {
   forwarded: (idempotencyKey: string): string => `f${normalizeTerm(idempotencyKey)}`,
 };
 
+/** A reused buffer for the two 32-bit halves of a hash. */
 const hash = new Int32Array(2);
 
-/** The terms under which an entry is indexed. An entry that `isListed` hides from searches has none. */
+/** The terms under which an entry is indexed. The internal work of system agents (not `isListed`) has none. */
 export function indexTerms(entry: Entry): string[] {
   if (entry.isForwarded === true) return [TERMS.forwarded(entry.idempotencyKey!)];
   if (!isListed(entry)) return [];
@@ -120,6 +121,7 @@ export function letterEntry(letter: DeadLetter): { readonly id: string; readonly
   const id = resume?.message ?? letterMessageId(letter) ?? letter.key;
   const about = {
     correlation: correlation === id ? undefined : correlation,
+    // In a message that the host sent to itself, the envelope's `session` field carries the end user.
     ...(letter.kind === 'own' && userFromSession({ session })),
   };
   const failure = { error: detail, errorClass: error?.name, step: resume?.step };

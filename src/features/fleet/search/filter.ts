@@ -60,9 +60,11 @@ export function maskEncrypted(entry: Entry, encrypted: readonly string[]): Entry
 }
 
 /**
- * Converts a filter to index lookups. The result is an OR of ANDs: a matching message has all terms of at least one list. The
- * caller must look up two other kinds of match separately: by the message's own id, and by an idempotency key that only another
- * partition has indexed.
+ * Converts a filter to index lookups. The result is an OR of ANDs: a matching message has all terms of at least one list.
+ *
+ * The terms do not cover two kinds of match, which the caller must look up separately:
+ * - by the message's own id
+ * - by the idempotency key of a forwarded message, which only the forwarding partition has indexed
  */
 export function termLists({ q, id, key, user, attributes = [], error, state, agent, type }: MessageFilter): string[][] {
   const anyForm = (text: string): string[][] => storedForms(text).map((form) => [TERMS.value(form)]);
@@ -71,7 +73,8 @@ export function termLists({ q, id, key, user, attributes = [], error, state, age
     value === undefined ? [] : [[[TERMS.value(value)]]],
   );
   for (const text of [key, user]) if (text !== undefined) conditions.push(anyForm(text));
-  // Nearly all finished messages are completed, so next to a rare term, this state term would only slow the query down.
+  // Nearly all finished messages are completed. If the filter also has a selective field, that state's term would only slow the
+  // query down.
   const isImplied = state === 'completed' && (id ?? key ?? user) !== undefined;
   if (state !== undefined && state !== 'open' && !isImplied) conditions.push([[TERMS.state(state)]]);
   if (error !== undefined) conditions.push(phrase(error));

@@ -1,7 +1,7 @@
 /**
  * Updates a partition's message search index from its journal, one page at a time: in the background while the fleet runs, and
- * before every search. The index has one row for each item, which is one message at one agent. An item's key ends with the
- * message's 32-character id.
+ * before every search. The index has one row for each item (one message at one agent). An item's key ends with the message's
+ * 32-character id.
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -33,6 +33,7 @@ export interface IndexProgress {
   readonly secret: Secret;
   /** The time of the last commit that is indexed. */
   readonly at: number;
+  /** Whether the index has reached the end of the journal. */
   readonly isCurrent: boolean;
   /** The time before which history has been pruned, or 0. */
   readonly prunedBefore: number;
@@ -62,6 +63,7 @@ export async function indexInBackground(partition: PartitionReader, signal?: Abo
       const progress = await queueStep(partition, tables);
       const restMs = Math.min(REST_MS_MAX, (performance.now() - started) * REST_PER_WORK);
       length = await partition.ledgerLength();
+      // A ledger that has grown meanwhile shows that the partition is busy.
       if (length > before) await sleep(restMs, null, { signal });
       if (progress?.isCurrent === true) return;
     }
@@ -91,7 +93,6 @@ async function indexPage(partition: PartitionReader, tables: SearchTables): Prom
       : (JSON.parse(head.state) as IndexerState);
   const page = await tables.journal(cursor);
   if (page.prunedBefore > prunedBefore) return tables.prune(page.prunedBefore).then(() => null);
-  // `isCurrent` means that the index has reached the end of the journal.
   const progress = { secret, at: head.at, isCurrent: page.isLast, prunedBefore };
   if (page.cursor === cursor) return progress;
 
@@ -121,9 +122,11 @@ export function isOwnLetter(key: string): boolean {
 }
 
 /**
- * Drops stale writes from commits that are older than the pruning time `before`. Pruning keeps such a commit if one of its
- * messages is unfinished. The commit may also mention other messages, whose later commits were pruned, and these would look
- * unfinished forever. So only deletions and writes of records that still exist are kept.
+ * Drops stale writes from commits that are older than the pruning time `before`.
+ *
+ * Pruning keeps an old commit if one of its messages is unfinished. That commit may also mention other messages, which ended in
+ * later commits that were pruned. Those messages would look unfinished forever. So an old commit keeps only its deletions, and
+ * its writes to records that still exist.
  */
 async function withoutPruned(partition: PartitionReader, commits: MessageCommit[], before: number): Promise<MessageCommit[]> {
   const old = commits.filter(({ at }) => at < before);

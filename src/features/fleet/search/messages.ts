@@ -3,9 +3,10 @@
  * ones, each newest first.
  *
  * That order is the descending order of the index rows' `position`: the time in milliseconds times `POSITIONS_PER_MS`, plus
- * `OPEN_POSITION` while the message is unfinished. A partition is identified by the name of its `ledger`. A message that one
- * partition forwards to another has a row in both, and only the first knows its idempotency key; `forwardedKeys` looks those keys
- * up.
+ * `OPEN_POSITION` while the message is unfinished. A partition is identified by the name of its `ledger`.
+ *
+ * If one partition forwards a message to another, both have a row for it, but only the first knows its idempotency key.
+ * `forwardedKeys` finds the forwarded messages whose keys the filter asks for, and returns those keys by message id.
  */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { isId } from '../../../core/kernel/index.ts';
@@ -79,6 +80,7 @@ export function findMessages(
       const addIfMatch = (row: IndexedRow): boolean => {
         const { id, position } = row;
         const [entry, at] = [shownEntry(row, keys, encrypted), Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS)];
+        // Skip the forwarding partition's row of a message, and the internal work of system agents (not `isListed`).
         const isHit = position < end && entry.isForwarded !== true && isListed(entry) && matches(filter, id, at, entry);
         if (isHit) hits.set(`${entry.agent}/${id}`, { position, ledger, message: foundMessage({ ...row, entry }, at, ledger) });
         return isHit;

@@ -1,10 +1,11 @@
 /**
- * One round of bidding for a request in a fleet. A shard is an agent that competes for requests by quoting a price. This file
- * decides which shards bid, and ranks them by availability, price, load and scope.
+ * One round of bidding for a request in a fleet. Each shard agent competes by quoting a price. This file decides which shards
+ * bid, and ranks them by how well their scope matches, then by availability, price and load.
  *
- * A shard's `terms` are its bidding options. Its `scope` is a set of labels, such as `region: 'eu'`, that are compared with the
- * request's fields of the same names. A shard of the kind `swat` bids only if the request names an unresolved incident, and a
- * `replica` is a standby for other shards.
+ * A shard's `terms` are its bidding options:
+ * - `scope` is a set of labels, such as `region: 'eu'`, that are compared with the request's fields of the same names.
+ * - With the `kind` `swat`, the shard bids only if the request names an unresolved incident.
+ * - With the `kind` `replica`, it is a standby for other shards.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/flag.ts';
@@ -44,6 +45,7 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
     if (typeof usd === 'string') declined[name] = usd;
     else if (pause !== null) paused[name] = pause;
     else {
+      // The shard is full once its queued and running messages (`open`) reach its concurrency (`atOnce`).
       const tier = open >= atOnce || isBreakerOpen ? 2 : Number(kind === 'replica');
       const labels = kind === 'swat' ? { ...scope, incident: readLabel(data, 'incident')! } : scope;
       // Tier 0 is available, 1 is a standby, and 2 is full or failing. Among full shards the price is ignored, so the shortest
@@ -52,8 +54,8 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
     }
     return [];
   });
-  // `rankBids` compares a single `cost`, and also matches scopes. Use as the cost the number of offers that are better by tier,
-  // then price, then load.
+  // `rankBids` sorts by matching labels and then by a single number, `cost`. To fold tier, price and load into that number, count
+  // the offers that are better than this one.
   const bids = offers.map((offer) => ({
     ...offer,
     cost: offers.filter(({ tier, price, load }) => (tier - offer.tier || price - offer.price || load - offer.load) < 0).length,

@@ -1,7 +1,7 @@
 /**
- * The system agent that receives each request for a fleet's shards (agents that bid for work), collects their bids and calls the
- * winner. The choice of the winner (the award) and the call are both stored, so only one shard at a time works on a request, even
- * if a node fails. If the winner fails with `mayReassign`, the remaining shards bid again.
+ * The broker: the system agent that receives each request for a fleet's shards, collects their bids and calls the winner. The
+ * choice of the winner (the *award*) and the call are both stored, so only one shard at a time works on a request, even if a node
+ * fails. If the winner fails with an error that has `mayReassign` set, the remaining shards bid again.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { BROKER_AGENT, readLabel } from '../../flow/core/index.ts';
@@ -56,14 +56,15 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
       }
     }
   });
+  // By contract type, the regions that a request can be bound to. A cluster uses them to keep the request in its region.
   const regions = Object.fromEntries([...byType].map(([type, shards]) => [type, shardRegions(shards)]));
   return { ...broker, plan: { ...broker.plan, regions } };
 }
 
 /**
  * Holds rounds of bidding until one has a winner. It sleeps between rounds while every interested shard is paused, as by a halt
- * or an exhausted budget. The recorded steps do not depend on which shards exist, so a deployment can change the shards while
- * requests are open.
+ * or an exhausted budget. A whole round is one step, so a deployment can add or remove shards without breaking the replay of open
+ * requests.
  */
 async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<BiddingRound> {
   for (let rounds = 0; ; rounds += 1) {
@@ -76,9 +77,10 @@ async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: Bro
 }
 
 /**
- * Gathers what the bids depend on, and collects them: each shard's load and health (`conditions`), whether the incident that the
- * request names is unresolved (`swat` shards bid only then), and the feature flags that bids read (`goals`). Throws if every
- * shard declines.
+ * Collects the bids, and throws if every shard declines. It first reads what the bids depend on:
+ * - `conditions`: each shard's load and health.
+ * - `isIncidentOpen`: whether the request names an unresolved incident. Shards of the kind `swat` bid only then.
+ * - `goals`: the values of the feature flags that the bids read.
  */
 async function holdRound(
   shards: readonly ShardAgent[],

@@ -41,6 +41,7 @@ export function capabilityContract(capability: string): Contract {
  */
 export function shardFromDefinition(definition: ShardDefinition): Agent {
   checkArgument('shardFromDefinition', 'definition', definition, is.object);
+  // Validate as `openShard` does. `home` is only a placeholder, and `room.atOnce` is the definition's concurrency.
   const { handlers, room } = checkShardOptions({ ...definition, home: '.' });
   const { name, kind = 'domain', scope = {}, offers = [], work = {}, haltScopes: scopes = [] } = definition;
   const option = UNSUPPORTED.find((key) => definition[key] !== undefined);

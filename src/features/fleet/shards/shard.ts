@@ -1,7 +1,9 @@
 /**
- * Implements `shard()`, which defines an agent of a fleet that competes with other shards for requests by bidding. A shard's
- * `scope` is a set of labels that are compared with a request's fields. A `geographic` shard runs only on nodes of its scope's
- * region, and a `swat` shard bids only for requests that name an unresolved incident.
+ * Implements `shard()`, which defines an agent of a fleet that competes with other shards for requests by bidding.
+ * - `scope` is a set of labels that are compared with a request's fields.
+ * - `goals` are the feature flags that the `bid` function reads.
+ * - A shard of the kind `geographic` runs only on nodes of its scope's region.
+ * - A shard of the kind `swat` bids only for requests that name an unresolved incident.
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
@@ -80,7 +82,8 @@ export function shard(
 }
 
 /**
- * Returns why the options are inconsistent, or null. A contract with the risk `gated` needs a person's approval for each message.
+ * Returns why the options are inconsistent, or null. A contract with the risk `gated` must pass the policy gate as a message,
+ * which a call does not do.
  */
 function findProblem({ kind, scope = {}, placement, offers }: FleetShardOptions): string | null {
   const { region } = scope;

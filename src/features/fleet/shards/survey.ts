@@ -15,7 +15,7 @@ const RECENT_MS = 1_000;
 export interface Condition {
   /** The number of its queued and running messages. */
   readonly open: number;
-  /** The share of its messages that became dead letters, from 0 to 1. */
+  /** The share of its messages that became dead letters, from 0 to 1. It is damped while there are few messages. */
   readonly failureRate: number;
   readonly isBreakerOpen: boolean;
   /** Why it cannot start work now, or null. */

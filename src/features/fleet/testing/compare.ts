@@ -14,10 +14,10 @@ export interface SimulatedInput {
   readonly data: unknown;
 }
 
-/** How a run ended. The lists are sorted, because concurrent work may finish in any order. */
+/** How a simulation ended. The lists are sorted, because concurrent work may finish in any order. */
 export interface RunSummary {
   readonly outputs: readonly string[];
-  /** What the agents that offer a contract answered to the inputs. */
+  /** The results of the inputs that are calls, that is, whose contract an agent offers. */
   readonly results: readonly string[];
   readonly deadLetters: readonly string[];
   readonly approvals: number;
@@ -45,6 +45,7 @@ export function generateInputs({ agents, inputs, offers }: FleetDefinition, coun
   const random = seededRandom('fleet inputs');
   const offerers = offerersByType(agents.map(({ plan }) => plan));
   const pools = [...new Set([...inputs, ...offers])]
+    // A contract that several agents offer cannot be sent, because it would have no single result.
     .filter(({ type }) => findAmbiguity(type, offerers.get(type)) === null)
     .map((contract) => ({ contract, documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check) }))
     .filter(({ documents }) => documents.length > 0);

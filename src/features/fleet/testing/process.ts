@@ -36,6 +36,7 @@ export interface Machine {
   onFailed(error: Error): void;
 }
 
+/** The delay before an input that the host could not accept is delivered again. */
 const OFFER_AGAIN_MS = 100;
 const KEYS_MAX = 4_096; // a small cache of idempotency keys, because every restart allocates it again
 
@@ -84,6 +85,7 @@ export class SimulatedProcess {
     this.commands = approvals.commands((contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields));
     const clock = new SimClock({ timeline, random, oscillator, wakeDelayMax: () => delayMsMax });
     const activities = new HandlerActivities(scheduler, this.engine.activities, () => clock.now());
+    // The policy gate permits the flow's own handlers (`flow.*`) and whatever the fleet's `rules` add.
     const granted: readonly HostRule[] = [{ kind: 'effect', name: 'flow.*' }, ...machine.rules];
     const gate = ruleGate(granted.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
     this.#activities = activities;

@@ -61,8 +61,10 @@ export class Scheduler {
     };
     scenario.then(end, end);
     for (await nextTurn(); !state.isOver; await nextTurn()) {
-      // Pause in real time if the scenario awaits nothing, or if a handler is doing real work and has no request to the host.
-      // Otherwise run the next event.
+      // There are three cases:
+      // - The scenario awaits no call of the fleet: wait in real time until it does.
+      // - A handler is doing real work and has no request to the host: wait for it, for at most `PATIENCE_MS`.
+      // - Otherwise, run the next event.
       if (this.#waiters.size === 0) await this.#pause(null);
       else if (this.running > 0 && this.requests === 0 && !this.#isHung) await this.#pause(PATIENCE_MS);
       else this.#step();
@@ -82,6 +84,7 @@ export class Scheduler {
   #step(): void {
     const waiters = [...this.#waiters];
     const idlers = waiters.filter(({ onIdle }) => onIdle !== null);
+    // If the scenario awaits `idle()` and no handler runs, look only `IDLE_MS` ahead for an event.
     const isBounded = idlers.length > 0 && this.running === 0;
     if (this.timeline.step(isBounded ? this.timeline.now + IDLE_MS : Number.MAX_SAFE_INTEGER)) {
       this.onEvent();

@@ -103,6 +103,7 @@ export class World {
         host,
         random: random.stream('store'),
         commitDelayMax: () => 1 + delayMsMax,
+        // The probability that the next commit fails. It is drawn here as 0 or 1, so that the failures can be limited in number.
         commitFailed: () =>
           Number(storageErrorsLeft > 0 && storageFaults.chance(STORAGE_ERROR_CHANCE) && storageErrorsLeft-- > 0),
       }),

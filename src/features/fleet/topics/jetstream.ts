@@ -25,9 +25,10 @@ export async function readJetStream(
   await client.streams.consumers.add(stream, config);
   const consumer = await client.records.consumers.get(stream, name);
   const { ack_floor: floor, delivered, num_ack_pending: pending } = await consumer.info();
+  // `gaps.pass` checks for a gap before the given messages, and `gaps.idle` for one at the end of the stream.
   const gaps = await watchGaps(client.streams.streams, { stream, subject, floor: floor.stream_seq }, reportGap, positions);
-  // First read the messages that an earlier session left unacknowledged. The server redelivers them only after a timeout, when
-  // later ones would have overtaken them.
+  // First read the messages that an earlier session left unacknowledged, directly from the stream. The server would redeliver
+  // them only after a timeout, and by then later messages would have overtaken them.
   for (let seq = pending > 0 ? floor.stream_seq + 1 : Infinity; seq <= delivered.stream_seq;) {
     const query = { seq, next_by_subj: subject };
     const stored = await client.streams.streams.getMessage(stream, query);

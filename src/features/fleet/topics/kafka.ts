@@ -11,6 +11,7 @@ const BATCH_MAX = 1_024;
 const FETCH_BYTES_MAX = 1_048_576;
 const PRODUCE_BYTES_MAX = 500_000; // a broker accepts batches of 1 MB by default
 const [READ_UNCOMMITTED, READ_COMMITTED] = [0, 1];
+/** Kafka's special timestamps for listing the first and the end offset of a partition. */
 const [EARLIEST, LATEST] = [-2n, -1n];
 
 export function loadKafka(): Promise<typeof Kafka> {
@@ -24,7 +25,8 @@ export function loadKafka(): Promise<typeof Kafka> {
 export async function readKafka(source: KafkaTopic, session: Session, deliver: Deliver, reportGap: ReportGap): Promise<void> {
   const { Consumer } = await loadKafka();
   const { name } = session;
-  // A static member replaces its crashed predecessor without waiting for the session timeout (KIP-345).
+  // With `groupInstanceId` the consumer is a static member of its group (KIP-345). It then replaces its crashed predecessor
+  // without waiting for Kafka's session timeout.
   const consumer = new Consumer({ ...clientOptions(source, name), groupId: name, groupInstanceId: name });
   let stream: Awaited<ReturnType<typeof consumer.consume>> | undefined = undefined;
   consumer.on('error', session.fail);
@@ -98,6 +100,7 @@ async function commitValidOffsets(consumer: Kafka.Consumer, topic: string, repor
     const [next, start, end] = [committed[partition]!, starts[partition]!, ends[partition]!];
     if (next >= start && next <= end) continue;
     if (next > end) await reportGap(`partition ${partition} was truncated below offset ${next}, and is read again`);
+    // A negative offset means that none was ever committed, which is no gap.
     else if (next >= 0n)
       await reportGap(`partition ${partition}, offsets ${next} to ${start - 1n} were deleted before they were read`);
     offsets.push({ topic, partition, offset: start, leaderEpoch: -1 });

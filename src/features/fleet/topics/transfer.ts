@@ -19,6 +19,7 @@ import { kafkaPublisher, readKafka } from './kafka.ts';
 import type { Deliver, Positions, ReportGap, Session, Sink, Source, TopicRecord } from './types.ts';
 
 const CONNECT_MS = 2_000;
+/** The text of a larger invalid record is not kept in its dead letter. */
 const KEPT_BYTES_MAX = 1_048_576;
 
 /** What one connection (`Session`) of a source or sink needs. `how` has the options with which the fleet was opened. */
@@ -69,8 +70,8 @@ export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
 }
 
 function createDeliverer({ contract }: Source, { name, label, definition, fleet, unhalted }: Transfer): Deliver {
-  // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its text is included only if no contract of the
-  // fleet names a user or has encrypted fields. Erasure and encryption could not find those fields in a record that does not
+  // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its text is left out if any contract of the
+  // fleet has a user field or encrypted fields. Erasure and encryption could not find those fields in a record that does not
   // match its contract.
   const mayStoreText = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
   const send = async ({ id, position, value, traceparent = '' }: TopicRecord): Promise<unknown> => {
@@ -93,6 +94,7 @@ function createDeliverer({ contract }: Source, { name, label, definition, fleet,
       return reject(error);
     }
     return fleet.methods
+      // The record's id is the idempotency key, unless the contract has an idempotency field of its own.
       .send(contract, data, { key: contract.idempotency === 'id' ? key : undefined, traceparent })
       .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)));
   };
@@ -116,6 +118,7 @@ function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn 
   };
 }
 
+/** Stores how far a JetStream source has checked for gaps. It reuses the cursors of the fleet's subscriptions as storage. */
 function storedPositions({ name, fleet }: Transfer): Positions {
   const cursor = (key: string): string => `skein-source-${sha256Hex(`${name} ${key}`).slice(0, 24)}`;
   return {
@@ -139,8 +142,8 @@ function readPages(
     async read(after, wait, signal) {
       const outputs = await log.read(after, wait, signal);
       if (outputs.length === 0) session.onHealthy();
-      // An output's `follows` is the number expected before it, and `consume` throws if that is not its cursor. Set `follows` to
-      // the output that was really read before, and report gaps here instead.
+      // `consume` throws on a gap, which it detects when an output's `follows` (the number expected before it) is not its cursor.
+      // Hide the gaps from it by setting `follows` to the output that was really read before, and report them here instead.
       const contiguous = outputs.map((output, i) => ({ ...output, follows: outputs[i - 1]?.number ?? after }));
       for (const [i, { number, follows: deleted = number - 1 }] of outputs.entries()) {
         const first = contiguous[i]!.follows + 1;

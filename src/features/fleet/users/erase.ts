@@ -1,10 +1,10 @@
 /**
  * Coordinates the erasure or export of one user's data across a fleet.
- *
- * A holder is a partition or a node that stores some of the data. It is sent tasks such as `{ do: 'erase' }`, and a holder that
- * fails does not stop the others. A backlog holds messages that were sent while the fleet was down. The `Subject` is the hash of
- * the user's id, with the ids of their messages and agent states. In results, `unreached` lists notes about data that could not
- * be erased or exported.
+ * - A *holder* is a partition or a node that stores some of the data. It is sent tasks such as `{ do: 'erase' }`. A holder that
+ * fails does not stop the others.
+ * - A *backlog* holds messages that were sent while the fleet was down.
+ * - The `Subject` is the hash of the user's id, together with the ids of their messages and agent states.
+ * - In results, `unreached` lists notes about data that could not be erased or exported.
  */
 /* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -46,8 +46,11 @@ export interface EraseOptions {
 }
 
 /**
- * Records the request on every node so that it survives a crash, stops the user's unfinished messages, erases, and records the
- * outcome. The outcome is `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
+ * Erases a user in four phases:
+ * 1. Records the request on every node, so that it survives a crash.
+ * 2. Stops the user's unfinished messages.
+ * 3. Erases the data.
+ * 4. Records the outcome: `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
  */
 export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, isRunning }: EraseOptions): Promise<UserErasure> {
   const requests = new HolderRequests();
@@ -115,8 +118,8 @@ export async function repeatErasures(holders: Holders, erasures: readonly Erasur
 }
 
 /**
- * Returns the erasures that every partition has completed. A partition whose first erasure is later than a given one is ignored
- * for it, because the partition may have been added since.
+ * Returns the erasures that every partition has completed. A partition need not have the erasures that are older than its own
+ * first one, because it may have been added to the fleet after them.
  */
 export async function completeErasures(partitions: Holders['partitions']): Promise<ErasureNote[]> {
   const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
@@ -126,8 +129,10 @@ export async function completeErasures(partitions: Holders['partitions']): Promi
 
 /**
  * Cancels the user's unfinished messages and drops their dead letters. The result's `open` lists the messages that did not stop
- * in time. A message may be in transit between partitions during one round, so two consecutive rounds must find nothing to stop
- * and the same number of messages.
+ * in time.
+ *
+ * One round can miss a message that is in transit between partitions. So it ends only after two consecutive quiet rounds, which
+ * find nothing to stop and count the same number of messages.
  */
 async function stopWork(
   requests: HolderRequests,
@@ -146,6 +151,7 @@ async function stopWork(
     const isQuiet = open.size + dropped.length === 0;
     if (isQuiet && previousQuietCount === subject.message.length) return { subject, open: [] };
     if (open.size > 0 && performance.now() >= until) {
+      // The time is up. Leave the open messages and all agent states for the next erasure.
       const message = [...new Set([...subject.message, ...deadLetterIds])].filter((id) => !open.has(id));
       return { subject: { ...subject, message, state: [] }, open: [...open] };
     }
@@ -157,8 +163,8 @@ async function stopWork(
 }
 
 /**
- * Merges what the partitions' indexes link to the user. `cause` has the messages that are not the user's but led to theirs, and
- * `agent` has the agents that keep their own copies.
+ * Merges what the partitions' indexes link to the user. `cause` has the messages that are not the user's but led to theirs.
+ * `agent` has the agents that keep copies of the user's data outside the fleet.
  */
 async function collectSubject(
   requests: HolderRequests,

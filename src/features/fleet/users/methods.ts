@@ -48,8 +48,8 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
 }
 
 /**
- * Carries out a step of an erasure or export in a partition that is open in this process. Changes go through the flow actor.
- * `stops` names the tables of unfinished work from which that actor can remove records.
+ * Carries out a step of an erasure or export in a partition that is open in this process. All changes go through the flow actor.
+ * `stops` names the tables of unfinished work whose records that actor is able to remove.
  */
 export async function askOpenPartition(host: OpenHost, task: PartitionTask): Promise<unknown> {
   const { performTask } = await import('./partition-eraser.ts');
@@ -58,6 +58,7 @@ export async function askOpenPartition(host: OpenHost, task: PartitionTask): Pro
       const { reason, code } = error as { readonly reason?: string; readonly code?: string };
       if ((reason ?? code) !== 'not-found') throw error;
     });
+  // The actor's requests normally come from a handler's run. This one does not, so `key` and `run` are placeholders.
   const apply = (request: object): Promise<unknown> =>
     host.submit!(FLOW_ACTOR, [{ ...request, key: '', run: 0 } as LocalRequest]);
   return performTask(await host.erasable!(), { stops: ['item', 'retained', 'signal', 'breaker'], apply, dropLetter }, task);

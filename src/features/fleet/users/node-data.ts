@@ -1,7 +1,9 @@
 /**
- * Erases and exports the data of a user that a state directory has outside the fleet's partitions: the fleet's memory store, and
- * the log of policy decisions. It also keeps the directory's list of erasures. A user is identified by a hash of their id. A
- * `Subject` is that hash with the ids of their messages, and of the messages that caused those.
+ * Erases and exports the user data that a state directory holds outside the fleet's partitions: in the fleet's memory store, and
+ * in the log of policy decisions. It also keeps the directory's list of erasures.
+ *
+ * A user is identified by a hash of their id. A `Subject` has that hash (`user`), the ids of their messages (`message`), and the
+ * ids of other messages that caused those (`cause`).
  */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -78,9 +80,10 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   );
   return {
     memories: erasures.flat().flatMap(({ erased }) => erased),
-    // Notes on the data that remains. `kept` lists entries that were not erased, and `sameText` lists shared entries that repeat
-    // an erased text. The reason `pending` means that an unfinished `ctx.learn` has the same text. It is not reported, because
-    // this user's requests were deleted above, so it belongs to another user.
+    // Notes on the data that remains:
+    // - `kept` lists entries that were not erased. The reason `pending` means that an unfinished `ctx.learn` has the same text.
+    // It is not reported: this user's requests were deleted above, so that one is another user's.
+    // - `sameText` lists shared entries that repeat an erased text.
     unreached: erasures
       .flat()
       .flatMap(({ kept, sameText }) => [

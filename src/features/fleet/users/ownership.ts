@@ -1,11 +1,13 @@
 /**
- * Determines which message a stored record, a part of a journaled commit or a ledger entry is about, for erasing and exporting a
- * user's data. It reads only the fields that Skein writes, so an id that is quoted in a payload never assigns that payload to
- * another user. A message id is 32 hexadecimal digits.
+ * Determines which message a piece of stored data is about, for erasing and exporting a user's data. That data is a record, a
+ * ledger entry, or a part of a journaled commit. Only the fields that Skein writes are read, so an id that is quoted in a payload
+ * never assigns that payload to another user. A message id is 32 hexadecimal digits.
  *
- * A part of a journaled commit can be erased separately. It is a record `write`, an `input`, or one `element` of an input that
- * holds a list. Such an element is a handler's request, a record, or a transfer (something forwarded between partitions), which
- * has the field `is`.
+ * A *part* of a journaled commit can be erased separately. It is one of:
+ * - a `write` to a record
+ * - an `input`
+ * - one `element` of an input that holds a list. An element with the field `is` is a transfer (something forwarded between
+ * partitions), one with `table` is a record, and any other is a handler's request.
  */
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -101,6 +103,7 @@ export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] =
   };
 }
 
+/** An envelope is about its own id. A charge, signal, cancellation or approval is also about the message that it names. */
 function idsOfEnvelope({ id, type, data }: Envelope): string[] {
   if (type === ChargeIntent.type) return [id, ...stringFields((data as { entry: Fields }).entry, 'caller')];
   return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type) ? [id, ...stringFields(data as Fields, 'id', 'message')] : [id];

@@ -1,11 +1,15 @@
 /**
- * Erases a user from one partition of a fleet, in three phases. `stop` cancels their unfinished messages. `erase` deletes their
- * records, and redacts their data in the journal and the ledger. `finish` removes their blobs and their index entries.
+ * Erases a user from one partition of a fleet, in three phases:
+ * 1. `stop` cancels their unfinished messages.
+ * 2. `erase` deletes their records, and redacts their data in the journal and the ledger.
+ * 3. `finish` removes their blobs and their entries in the user index.
  *
- * The user index (`USER_TABLE`) has links from the hash of a user's id to their messages and agent states. It also has marks,
- * which record an erasure's progress so that an interrupted erasure can be repeated. `UserData` finds the user's data, and
- * classifies it as `own` or as `cause`, which belongs to another's message that led to theirs. A journal part is one input or one
- * write of a commit. `unreached` collects notes about data that remains.
+ * The *user index* (`USER_TABLE`) has *links* from the hash of a user's id to their messages and agent states. It also has
+ * *marks*, which record an erasure's progress so that an interrupted erasure can be repeated.
+ *
+ * `UserData` finds the user's data. Data is `own` if it belongs to one of their messages, and `cause` if it belongs to someone
+ * else's message that led to one of theirs. A journal *part* is one input or one write of a commit. `unreached` collects notes
+ * about data that remains.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
@@ -106,8 +110,7 @@ class PartitionEraser {
     const letters = own.filter(({ table }) => table === DEAD_TABLE);
     const open = own.filter(({ table }) => RUNNING_TABLES.has(table)).flatMap(idsOfRecord);
     await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));
-    // Removing an `item` record, which stands for one message at one agent, cancels the message. Its other records must stay
-    // while it runs.
+    // Removing an `item` record cancels the message. The message's other records must stay until it has stopped running.
     const isIdle = (record: StoredWrite): boolean =>
       record.table === 'item' || !idsOfRecord(record).some((id) => open.includes(id));
     await this.#remove(own.filter((record) => this.#writer.stops.includes(record.table) && isIdle(record)));
@@ -132,26 +135,30 @@ class PartitionEraser {
     for (const batch of batches(erased)) await this.#appendErasureEntry({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
+    // Remove the messages from the message search index.
     await this.#store.unindex([...this.#data.ids, ...this.#subject.cause]);
-    // Each element of `parts` is three numbers that identify a journal row, followed by the positions of the parts to erase.
+    // Each element of `parts` starts with three numbers that identify a journal row. The rest are the positions of its erased
+    // parts.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
     return { records, journaled, entries: erased.length, blobs: [...this.#blobs], unreached: [...this.#unreached] };
   }
 
   /**
-   * The last phase. The user's index entries are removed last, because a repeated erasure needs them to find what an interrupted
-   * one has left. The outcome is `erased` if nothing remains, and `open` if the erasure must be repeated.
+   * The last phase. The user's links are removed last, and only if the outcome is `erased`, because a repeated erasure needs them
+   * to find what remains. The outcome `open` means that the erasure must be repeated, so it is not marked as done.
    */
   async finish({ blobs, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
     const { user, at, message, cause, state, agent } = this.#subject;
     await this.#store.sweepBlobs(blobs, at);
     await this.#remove(await this.#blobMarks());
+    // Purge the deleted data from the store's files.
     await this.#store.scrub();
     if (outcome === 'erased') {
       const erasedIds = new Set([...message, ...cause, ...agent]);
       const links = await Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)));
-      // If the user has sent a message since the erasure began, it may have written the same state again. In that case, keep the
-      // links to states and to the new message.
+      // A link's key has its kind and then its id in the third and fourth segments. If the user has sent a message since the
+      // erasure began, that message may have written the same state again. In that case, remove only the links to what was
+      // erased, and keep those to states and to the new message.
       const known = links.filter(({ key }) => erasedIds.has(key.split('/')[3]!));
       const hasNewer = links.some(({ key }) => key.includes('/message/') && !erasedIds.has(key.split('/')[3]!));
       const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
@@ -187,9 +194,9 @@ class PartitionEraser {
   }
 
   /**
-   * Asks the actor to delete the agent states that only this user has written, and returns how many were deleted. Only the actor
-   * knows whether a message is using a state. It deletes them in a later commit, so this polls. A state's `owner` is its agent
-   * and ordering key.
+   * Asks the actor to delete the agent states that belong to this user alone, and returns how many were deleted. Only the actor
+   * knows whether a message is using a state. It deletes them in a later commit, so this method polls. A state's `owner` is its
+   * agent and ordering key.
    */
   async #eraseStates(): Promise<number> {
     const [{ user }, states] = [this.#subject, await this.#data.states()];

@@ -95,6 +95,7 @@ async function inlineBlobs(store: ErasableStore, stored: unknown, isPayload = fa
   if (isPayload || !isPlainObject(value)) return value;
   const whole = { ...value } as Record<string, Json>;
   for (const field of PAYLOAD_FIELDS.filter((name) => Object.hasOwn(whole, name))) {
+    // Next to a `status`, `value` is a handler's outcome, which has Skein's own fields, and not a user's payload.
     const isOutcome = field === 'value' && 'status' in whole;
     whole[field] = await inlineBlobs(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome); // oxlint-disable-line no-await-in-loop -- one blob at a time
   }

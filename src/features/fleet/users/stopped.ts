@@ -19,6 +19,7 @@ import { performNodeTask, readErasures } from './node-data.ts';
 import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
 import type { Holders } from './types.ts';
 
+/** The version of the flow actor's record format. */
 const RECORD_VERSION = 3;
 
 /** Calls `use` with the erase and export methods. Rejects with a `StoreError` of the code `busy` if the fleet is running. */

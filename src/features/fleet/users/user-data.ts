@@ -2,8 +2,8 @@
  * Finds a user's data in one partition, for erasing or exporting it. It scans every record and the whole history, because only a
  * full scan finds every copy.
  *
- * The user index (`USER_TABLE`) links the hash of a user's id to their messages and agent states, and `Subject` holds those
- * links. A state's `owner` is its agent and ordering key, and the index refers to it by hash. A message is unindexed if it was
+ * The *user index* (`USER_TABLE`) links the hash of a user's id to their messages and agent states, and `Subject` holds those
+ * links. A state's `owner` is its agent and ordering key, and the index refers to it by hash. A message is *unindexed* if it was
  * stored before its contract declared which field names the user.
  */
 import type { Json } from '../../../core/kernel/index.ts';
@@ -31,7 +31,10 @@ import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
-/** The bytes with which a write to an agent's state starts in the packed writes of a commit. */
+/**
+ * The bytes with which a write to an agent's state starts in the packed writes of a commit. `INDEX_WRITE` is the same for the
+ * user index.
+ */
 const STATE_WRITE = FLOW_ACTOR + STATE_TABLE;
 const INDEX_WRITE = FLOW_ACTOR + USER_TABLE;
 
@@ -105,8 +108,8 @@ export class UserData {
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables)
       for await (const write of scanRecords(this.#store, table)) {
-        // Skip a flow record that mentions no known id, since a text search is cheaper than parsing. Only the host's records can
-        // name the user without such an id.
+        // Skip a record of the flow actor if it mentions no known id, since a text search is cheaper than parsing. The host's own
+        // records are always parsed, because an envelope in them can name the user without such an id.
         if (write.room === FLOW_ACTOR && this.#relevantIds.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
         const relation = this.relationToUser({ write, index: 0 });
         if (relation !== null) yield [write, relation];
@@ -144,7 +147,8 @@ export class UserData {
       asBuffer(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isLinkedState(write));
     const types = Object.keys(this.#fields);
-    // Detects a commit that received a contract with a user field, but wrote nothing to the user index.
+    // Whether a commit may have received an unindexed message: it mentions a contract that has a user field, but wrote nothing to
+    // the user index.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
       !asBuffer(writes).includes(INDEX_WRITE) && types.some((type) => asBuffer(inputs).includes(type));
     for await (const page of this.#store.journal())
@@ -153,9 +157,8 @@ export class UserData {
         const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const idCountBefore = this.ids.size;
-        // How an input or write relates to the user, or null if it does not. If it has an envelope that names the user, that
-        // message's id is added to `ids`.
         const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
+        // If `ids` has grown although the commit wrote nothing under the user's hash, the new message is unindexed.
         this.hasUnindexed ||= this.ids.size > idCountBefore && !asBuffer(row.writes).includes(this.#subject.user);
         if (matches.length > 0) yield row;
       }
@@ -180,6 +183,10 @@ export class UserData {
       }
   }
 
+  /**
+   * How an input or write relates to the user, or null if it does not. As a side effect, if it has an envelope that names the
+   * user, that message's id is added to `ids`.
+   */
   relationToUser(content: JournalPartContent): Relation | null {
     if ('write' in content && this.#isLinkedState(content.write)) return 'own';
     // A journaled request to delete the user's states contains their keys.

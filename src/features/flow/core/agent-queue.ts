@@ -1,11 +1,12 @@
 /**
- * The queue of one agent, which decides which item (a message at this agent) may start next. It enforces the order within each
- * lane (the items with one ordering key), priorities, the agent's concurrency (`atOnce`) and rate limit, and its circuit breaker.
- * It holds only the keys of items, is rebuilt from the stored items on load, and neither sets timers nor starts handlers itself.
+ * The queue of one agent, which decides which item may start next. It enforces the order within each *lane* (the items with one
+ * ordering key), priorities, the agent's concurrency (`atOnce`) and rate limit, and its circuit breaker. It holds only the keys
+ * of items, and is rebuilt from the stored items on load. It neither sets timers nor starts handlers itself.
  *
- * A run is one call of the handler, and occupies one concurrency slot. The breaker gives each run a permit, which is handed back
- * with the outcome. While the breaker is open, it lets single runs through as probes. Compensations are the undo steps of a
- * cancelled item.
+ * - A *run* is one call of the handler, and occupies one concurrency slot.
+ * - The breaker gives each run a *permit*, which is handed back with the outcome. While the breaker is open, it lets single runs
+ * through as *probes*. The `perKey` limits have permits of their own, which appear here only as `hasPermit`.
+ * - *Compensations* are the undo steps of a cancelled item.
  */
 import { HighChurnMap } from '../../../core/kernel/index.ts';
 import { AgentCircuit, NO_PERMIT } from './breaker.ts';
@@ -23,11 +24,14 @@ export type RunHealth = 'worked' | 'failed' | 'unclear' | 'halted';
 
 /**
  * The concurrency and rate limits that a partition shares with the other partitions of a cluster. The actor calls them directly
- * instead of by message. That is safe because they decide only when a handler starts. After a refusal, the implementation sends
- * the actor a message when it should ask again.
+ * instead of by message. That is safe because they affect only when a handler starts, and not what it does. After a refusal, the
+ * implementation sends the actor a message when it should ask again.
  */
 export interface SharedLimits {
-  /** Takes a slot for one more handler, and a unit of the rate unless the attempt `isResumed`. Higher priorities get slots first. */
+  /**
+   * Takes a slot for one more handler, and returns whether it got one. It also counts against the rate limit, unless the attempt
+   * `isResumed`. Higher priorities get slots first.
+   */
   take(agent: FlowAgent, running: number, isResumed: boolean, now: number, priority: number): boolean;
   /** Called when the actor has started all the handlers that it can for now. */
   settle(agent: FlowAgent, running: number, now: number): void;
@@ -72,7 +76,10 @@ export class AgentQueue {
     return this.#permits.size;
   }
 
-  /** Whether upstream agents should pause: the queue is full, and it can shrink without them. */
+  /**
+   * Whether upstream agents should pause. The queue must be full, and must have items that run or are ready to, so that pausing
+   * lets it drain.
+   */
   get isCongested(): boolean {
     return this.size - this.suspended >= this.agent.waitingMax && this.running + this.#ready.size + this.#resumed.size > 0;
   }
@@ -122,14 +129,16 @@ export class AgentQueue {
 
   /**
    * Takes a slot for the next item and returns its key, or null if none may start. Compensations come first, then resumed
-   * attempts, and then new attempts. With `isHeldBack`, only compensations may start. `hasPermit` checks the agent's per-key
-   * limits, and an item that it refuses is withdrawn.
+   * attempts, and then new attempts.
+   * - With `isHeldBack`, only compensations may start.
+   * - `hasPermit` checks the agent's `perKey` limits. An item that it refuses is taken out of the ready items.
    */
   begin(now: number, isHeldBack: boolean, hasPermit?: (key: string) => boolean): string | null {
     if (hasPermit !== undefined && !isHeldBack && this.#compensations.size === 0) this.#withdrawLimited(now, hasPermit);
     const continuing = this.#compensations.size > 0 || isHeldBack ? this.#compensations : this.#resumed;
     if (continuing.size > 0) return this.admit(continuing.first, now, true) ? continuing.shift() : null;
     if (isHeldBack || this.#ready.size === 0 || !this.#hasSlot(now, false)) return null;
+    // Whether some ready item has not failed yet.
     const hasUntried = this.#ready.size > this.#failures.size;
     const permit = this.breaker.admit(hasUntried, now);
     if (permit === null) return null;

@@ -1,7 +1,10 @@
 /**
- * Stores and expires what a flow actor keeps of finished work: the numbered output log, the results of inputs, and views (a
- * message's attributes, status and stream of chunks, which is stored in batches). All are cold records, which stay on disk and
- * are read by key. `out.read` requests such records, and they arrive as a later input of the actor.
+ * Stores and expires what a flow actor keeps of finished work:
+ * - the numbered output log
+ * - the results of inputs
+ * - *views*: a message's attributes, its status, and its stream of chunks, which is stored in batches
+ *
+ * All are cold records. `out.read` requests such records, and they arrive as a later input of the actor.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
@@ -13,8 +16,8 @@ import { deleteView, type ExpiredView } from './views.ts';
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';
 /**
- * An index by age, for expiry. Each key starts with a time. For a result, the rest is its key in `RESULT_TABLE` and the value is
- * `true`. For a view, the value is an `ExpiredView`.
+ * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is its key in `RESULT_TABLE`, and
+ * the value is `true`. For a view, the value is an `ExpiredView`.
  */
 export const RESULT_AGE_TABLE = 'result-age';
 /** Has a single record, the `OutputRange`. */
@@ -69,6 +72,7 @@ export class Archive {
   readonly #keepOutputs: number;
   readonly #keepResultsMs: number;
   #range = NO_OUTPUTS;
+  /** Whether the expiry timer or its read is pending. It starts as true, because the actor sets the timer when it loads. */
   #isSweeping = true;
 
   constructor(keepOutputs: number = KEEP_OUTPUTS, keepResultsMs: number = KEEP_RESULTS_MS) {
@@ -125,7 +129,6 @@ export class Archive {
 
   /**
    * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the next page or sets the timer.
-   * `deleteView` returns what remains of a view that is too large to delete at once, or null.
    */
   deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     this.#isSweeping = records.length > 0;
@@ -135,6 +138,7 @@ export class Archive {
       if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const view = value === true ? null : (value as unknown as ExpiredView);
       if (view === null) out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
+      // Delete the index record. If a view is too large to delete at once, store what `deleteView` has left of it instead.
       out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, deletesLeft, out)) as Json);
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
     }

@@ -1,13 +1,15 @@
 /**
- * In a cluster, a fleet's flow is split into partitions that send each other numbered transfers (`streams`). This file applies
- * the transfers that another partition has sent: messages, results, cancellations, signals, and permits under per-key limits.
+ * In a cluster, a fleet's flow is split into partitions that send each other numbered *transfers*, through `streams`. This file
+ * applies the transfers that another partition has sent: messages, results, cancellations, signals, and permits under per-key
+ * limits.
  *
- * An item is one message at one agent, and `lines` are the agents' queues. A stand-in is a local item that waits for the result
- * of an item in the partition `remote`; that item has the stand-in's partition as its `origin`. An item's `owner` is the item
- * that called it. `recovery.retained` keeps the progress or result (`ending`) of a callee, in case the call is repeated.
- *
- * `spans` tracks which partitions work on an input. One of them, the `root`, stores the input's signals. Another partition
- * requests a signal with `want`, sends back an unused one with `signal-returned`, and reports the end of its work with `release`.
+ * - `lines` are the agents' queues.
+ * - A *stand-in* is a local item that waits for the result of an item in the partition `remote`. That item has the stand-in's
+ * partition as its `origin`.
+ * - A *callee* is an item that another item has called, and its `owner` is that caller. `recovery.retained` keeps a callee's
+ * progress or result (`ending`), in case the call is repeated.
+ * - `spans` tracks which partitions work on an input. One of them, the `root`, stores the input's signals. Another partition
+ * requests a signal with `want`, and sends back an unused one with `signal-returned`.
  */
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
 import { decodeMessageRecord } from './items.ts';
@@ -68,8 +70,10 @@ export class Arrivals {
       }
       case 'cancel':
         return void work.cancellation.cancelInput(transfer.id, context, out);
+      // The sender's work on the input has ended. `heir` is a partition with a dead letter of it, which gets the unused signals.
       case 'release':
         return spans.released(transfer.id, from, transfer.heir);
+      // The caller `owner` will not repeat its calls, so nothing of its callees has to be retained.
       case 'release-callees':
         return work.recovery.releaseOwner(transfer.owner);
       case 'want': {
@@ -98,7 +102,8 @@ export class Arrivals {
     const message = this.#partition.unpack(transfer.message);
     const { correlation } = message;
     spans.received(correlation, from, root, out);
-    // Merge the sender's loop-detection counters for this input, if they are newer or higher.
+    // `followed` is the sender's loop detection for this input: `looped` counts the messages sent around a cycle since the time
+    // `since`. Adopt it if it is newer or higher.
     if (followed !== undefined) {
       const known = work.trackInput(correlation, followed.at);
       if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))
@@ -111,12 +116,14 @@ export class Arrivals {
       work.recovery.retained.put(key, null, out);
       return this.#partition.streams.send(from, { is: 'ended', key, ending }, out);
     }
+    // Only a message that is not a call (it has no `owner`) may be delayed or debounced.
     const item = work.items.get(key) ?? work.accept(agent, message, options, owner === undefined, context, out);
     item.record.callers = callers;
     if (owner !== undefined) item.record.owner = owner;
     if (isAwaited === true) item.record.origin = from;
     if (isAwaited === true && owner === undefined) item.record.resultId = message.id;
     work.items.save(item);
+    // If progress was retained for this item, continue from it.
     work.recovery.adopt(item, context, out);
     if (spans.isCancelled(correlation)) work.cancellation.cancel([item], context, out);
   }

@@ -37,8 +37,10 @@ export interface Spend {
 
 /**
  * A charge for work that was done outside a handler. `key` is the key of the item that pays, which need not exist, and `entry` is
- * written to the ledger. The actor replies with the budget that `spend` exceeds, or null. If `spend` is absent, it replies with a
- * budget that is exhausted, or null.
+ * written to the ledger.
+ *
+ * The actor replies with the description of a budget that has nothing left or cannot cover `spend`, or with null. A charge
+ * without `spend` can therefore be used to check the budgets.
  */
 export interface Charge {
   readonly key: string;
@@ -80,7 +82,10 @@ export interface BudgetStatus {
 /** The amount that a step has reserved from its budgets. */
 export interface Reservation {
   readonly usd: number;
-  /** If a budget granted less than was requested: when its window ends. Null otherwise, and if it has no window. */
+  /**
+   * If a budget granted less than was requested: when that budget's window ends. Null if the full amount was granted, or if the
+   * budget has no window.
+   */
   readonly renewsAt: Millis | null;
   /** Whether that budget was entirely unused, so that waiting for its next window would not grant more. */
   readonly isWhole: boolean;
@@ -126,6 +131,7 @@ export class Budgets {
   /** The earliest end of a window in which something was spent. */
   #windowEndsAt = Infinity;
   readonly #shared: SharedBudgets | undefined;
+  /** When `SHARED_TIMER` fires, to check the cluster-wide spending again. */
   #recheckAt = Infinity;
   /** The open reservations, by item key and then by operation position. They are not stored, so they end with the process. */
   readonly #reservations = new Map<string, Map<number, Amount & Omit<Reservation, 'usd'>>>();
@@ -203,6 +209,7 @@ export class Budgets {
     if (this.isPaused(agent, now, out)) return false;
     if (!this.#limits.has(agent) || this.#reservations.get(itemKey)?.has(at) === true) return true;
     if (reserve === undefined && this.#metered.has(agent)) return true;
+    // A metered agent may be granted less than it asked for. `shortage` then tells whether waiting would grant more.
     const { usd, ...shortage } = this.#affordable(agent, reserve?.usd ?? 0, now);
     const wanted = { ...reserve, usd };
     const fits = (accountName: string): boolean => {
@@ -231,7 +238,7 @@ export class Budgets {
     this.#reserve(agent, toAmount(amount), out);
   }
 
-  /** The account (the agent or `WHOLE`) whose budget has nothing left, or less than `wanted`. Reservations are not counted. */
+  /** Returns the first account (the agent or `WHOLE`) that has nothing left, or less than `wanted`. Reservations are ignored. */
   findExhaustedAccount(agent: string, wanted: Spend, now: Millis): string | undefined {
     return [agent, WHOLE].find((accountName) => {
       const account = this.#accounts.get(accountName);
@@ -242,7 +249,10 @@ export class Budgets {
     });
   }
 
-  /** Whether `leftUsd`, minus the item's other reservations, is above zero and at least `wantedUsd`. */
+  /**
+   * Whether an operation fits into `leftUsd`, which is what the item may still spend. After subtracting the item's other
+   * reservations, something must be left, and at least `wantedUsd`.
+   */
   fitsUnder(leftUsd: number, itemKey: string, at: number, wantedUsd: number): boolean {
     let left = Math.round(leftUsd * NANO);
     for (const [position, { nanoUsd }] of this.#reservations.get(itemKey) ?? []) if (position !== at) left -= nanoUsd;
@@ -356,7 +366,9 @@ export function budgetStatus(record: Json): BudgetStatus {
   return reserved.tokens + reserved.nanoUsd === 0 ? status : { ...status, reserved: inDollars(reserved) };
 }
 
-/** Whether the budget, minus what is used and reserved, is above zero and at least `wanted`. */
+/**
+ * Whether the budget can cover `wanted`. After subtracting what is used and reserved, something must be left, and at least that.
+ */
 export function canAfford(status: BudgetStatus, wanted: Spend): boolean {
   const [left, needed] = [remainingAmount(status), toAmount(wanted)];
   return left.tokens >= Math.max(1, needed.tokens) && left.nanoUsd >= Math.max(1, needed.nanoUsd);
@@ -435,6 +447,7 @@ function evaluate(stored: Account, now: Millis): Account {
     tokens >= (account.limit?.tokens ?? Infinity) || nanoUsd >= Math.round((account.limit?.usd ?? Infinity) * NANO);
   const exhausted = isReached(usedAmount(account));
   const end = windowEnd(account);
+  // A limit of zero is reached even in a new window, so it never resumes.
   return { ...account, exhausted, resumesAt: exhausted && end !== Infinity && !isReached(ZERO) ? end : null };
 }
 

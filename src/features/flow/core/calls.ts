@@ -1,9 +1,9 @@
 /**
- * The call graph of a flow actor: which items (messages at an agent) wait for which, through `ctx.call` and `ctx.callAll`. It is
- * used to answer callers, cancel callees and detect deadlocks, and is rebuilt on load from the `caller` field of the called
- * items.
+ * The call graph of a flow actor: which items wait for which, through `ctx.call` and `ctx.callAll`. A *callee* is the item that a
+ * call creates. The graph is used to answer callers, cancel callees and detect deadlocks. It is rebuilt on load from the callees'
+ * `caller` field.
  *
- * A lane is the set of an agent's items with one ordering key. They run one after the other.
+ * A *lane* is the set of an agent's items with one ordering key. They run one after the other.
  */
 import { HighChurnMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Item, Items } from './items.ts';
@@ -72,9 +72,9 @@ export class Calls {
   }
 
   /**
-   * Lists the agents and lanes that would wait for a call that `caller` makes, nearest first. The callee stores the list as
-   * `callers`, so that recursion and deadlocks are detected across partitions. An item without an ordering key has its own id as
-   * its lane, which is left out.
+   * Lists the agents and lanes that are blocked while `caller` waits for a call: its own, and those of its callers, nearest
+   * first. A callee in another partition stores the list as `callers`, so that recursion and deadlocks are detected across
+   * partitions. An item without an ordering key blocks no other item, so its lane (its own id) is left out.
    */
   callerChain(caller: Item, getLane: (item: Item) => string): string[] {
     const chain = new Set<string>();
@@ -89,9 +89,10 @@ export class Calls {
   }
 
   /**
-   * Whether `first` can only finish after `caller` has, so that a call from `caller` that waits for `first` would deadlock. An
-   * item waits for its callees, and for the first item in its lane. Checking at each new call is enough, because a newly queued
-   * item has made no calls and so cannot complete a cycle.
+   * Whether `first` can only finish after `caller` has. A callee of `caller` that queues behind `first` would then deadlock.
+   *
+   * The search follows what each item waits for: its callees, and the first item in its lane. Checking at each new call is
+   * enough, because a newly queued item has made no calls and so cannot complete a cycle.
    */
   waitsFor(first: Item, caller: Item, firstInLane: (item: Item) => Item | undefined): boolean {
     const seen = new Set([first]);

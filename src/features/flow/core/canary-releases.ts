@@ -16,7 +16,10 @@ import type { AgentQueue } from './agent-queue.ts';
 
 export const RELEASE_TABLE = 'release';
 
-/** Tells a partition to widen a canary's share beyond `from` percent, because the counts of all partitions allow it. */
+/**
+ * Tells a partition to raise a canary's share of the messages from `from` percent to the next level. It is sent when the combined
+ * counts of all partitions allow that. `edition` is the canary's version.
+ */
 export interface Advance {
   readonly agent: string;
   readonly edition: string;

@@ -1,10 +1,13 @@
 /**
  * The canary release of one agent: a new version of its handler that runs beside the stable version. This file routes messages
  * between the two, counts their outcomes, and decides when to widen the share, promote or roll back. A message is routed by its
- * ordering key, and a key that has moved to the canary stays there while the share grows.
+ * ordering key, and a key that has moved to the canary stays there while the share grows. The class only computes the `Release`
+ * record, which its caller stores.
  *
- * The statistical test is `judgeCanary`. It returns `worse`, `open` (more data is needed), or `harmless` (the next share would
- * add at most `costMax` failures per million messages). The class only computes the `Release` record, which its caller stores.
+ * The statistical test is `judgeCanary`. It returns one of:
+ * - `worse`: the canary fails more often than the stable version.
+ * - `open`: more data is needed.
+ * - `harmless`: the next share would add at most `costMax` failures per million messages.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import {
@@ -18,8 +21,8 @@ import type { CanaryPlan } from './plan.ts';
 
 const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
 /**
- * Each confidence bound may be wrong with a probability of 1 / `ODDS`. That allows a wrong verdict in 1 of 100 releases, divided
- * among the bounds: 2 versions, 3 failure rates and 2 shares.
+ * Each confidence bound may be wrong with a probability of 1 / `ODDS`. The goal is a wrong verdict in at most 1 of 100 releases.
+ * A release uses 12 bounds (2 versions, 3 failure rates and 2 shares), so that risk is divided among them.
  */
 const ODDS = 100 * (2 * 3 * 2);
 const JUDGE_EVERY = 16; // while nothing fails, the counts are judged once per this many first attempts
@@ -168,9 +171,11 @@ export class Canary {
 const BY_PARTITIONS = 'the other partitions';
 
 /**
- * The decision for a whole cluster, from the release of each partition, or null if there is none. An operator's decision has
- * priority. It goes to the first partition, whose `why` then reads "decided by <name>". Otherwise the canary is rolled back if
- * any partition has rolled it back, or if the summed counts of the partitions with the same share show that it is worse.
+ * Decides for a whole cluster whether to promote or roll back, from the release of each partition. Returns null if nothing is
+ * decided. The first rule that applies wins:
+ * 1. An operator has decided. That decision goes to the first partition, whose `why` then reads "decided by <name>".
+ * 2. Any partition has rolled the canary back: roll back.
+ * 3. The summed counts of the partitions at one share show that it is worse: roll back.
  */
 export function fleetVerdict(
   { costMax }: CanaryPlan,
@@ -198,6 +203,7 @@ export function fleetStep({ costMax }: CanaryPlan, releases: readonly (Release |
   const known = releases.filter((one) => one !== null);
   const [furthest] = known.toSorted((a, b) => b.share - a.share);
   if (furthest?.state === 'promoted') return furthest;
+  // Wait while the partitions were configured with different initial shares.
   if (furthest === undefined || known.some(({ asked }) => asked !== furthest.asked)) return null;
   if (known.some(({ share }) => share < furthest.share)) return furthest; // some partitions have missed the last increase
   if (known.length < releases.length || judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')) return null;

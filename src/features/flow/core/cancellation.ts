@@ -1,12 +1,18 @@
 /**
- * Cancels items (messages at an agent) in the flow actor, together with the items that they have called. If the agent registers
- * compensations (undo steps) with `ctx.onAbort`, its item is not removed at once. When its handler and its callees have stopped,
- * the handler is replayed to find the compensations and run them.
+ * Cancels items in the flow actor, together with the items that they have called (their *callees*).
  *
- * In an item's record, `owner` is the key of its caller, `run` is set once its handler has started, and `log` is the length of
- * its step log. If another partition handles the item, `remote` is that partition, and `unsent` means that the message has not
- * gone there yet. Conversely, `origin` is a partition that waits for this item. `recovery.retain` keeps a callee's progress or
- * result, in case its caller repeats the call.
+ * If the agent registers *compensations* (undo steps) with `ctx.onAbort`, its item is not removed at once. When its handler and
+ * its callees have stopped, the handler is replayed to find the compensations and run them.
+ *
+ * These fields of an item's record appear below:
+ * - `caller` and `owner`: the item that called it. `caller` is set while that item waits for it in this partition. Otherwise
+ * `owner` has its key.
+ * - `run` is set once its handler has started, and `log` is the length of its step log.
+ * - `remote`: the partition that handles the item, if that is another one. With `unsent`, the message has not gone there yet.
+ * - `origin`: another partition that waits for this item.
+ * - `deferred`: it is a callee that has not been queued yet.
+ *
+ * `recovery.retain` keeps a callee's progress or result, in case its caller repeats the call.
  */
 import type { Id } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
@@ -77,8 +83,8 @@ export class Cancellation {
         this.stopped(item, context, out);
         continue;
       }
-      // Report the cancellation to whoever awaits the item at once. If compensations will run, or another partition is waiting,
-      // it is reported only when the item has stopped.
+      // Report the cancellation at once to whoever awaits the item. There are two exceptions, in which `end` reports it after the
+      // item has stopped: compensations will run, or another partition is waiting.
       if (!this.compensates(record.agent) && record.origin === undefined)
         work.reportEnding(item, cancelledEnding(item), context, out);
     }
@@ -114,9 +120,11 @@ export class Cancellation {
     const { record } = item;
     const { recovery } = work;
     const isLocal = record.remote === undefined && record.deferred === undefined;
+    // The item is a callee whose caller may repeat the call.
     const isOwned = record.owner !== undefined || (isLocal && recovery.retained.get(item.key) !== undefined);
     // If the caller repeats the call, work that was compensated must start from the beginning, under new idempotency keys.
     if (isOwned && isLocal && outcome?.value === true) recovery.restart(item, context.nextId(), out);
+    // For a repeated call, retain the progress of a local callee, or the reported result of a remote one.
     const keepsLog = isOwned && isLocal;
     if (keepsLog) {
       const { compensating: _, ...progress } = pickProgress(record);

@@ -39,6 +39,10 @@ export class Erasure {
     this.#breakers = breakers;
   }
 
+  /**
+   * Applies a request of the eraser. It removes `records`, and starts checking which of `states` can be deleted. `mark` is a
+   * record of the erasure's progress, and `entry` is written to the ledger.
+   */
   handle({ user, records = [], states = [], mark, entry }: ErasureRequest, context: Context, out: ColdEffects): void {
     for (const [table, key] of records) this.#remove(table, key, context, out);
     for (const owner of states) {
@@ -80,6 +84,7 @@ export class Erasure {
     }
   }
 
+  /** Whether the agent's queue (in `lines`) has an unfinished message with this state's ordering key. */
   #isInUse(owner: string): boolean {
     const agent = owner.slice(0, owner.indexOf('/'));
     const [queue, lane] = [this.#work.lines.get(agent), owner.slice(agent.length + 1)];

@@ -2,13 +2,15 @@
  * The actor `flow`. It owns every message from its arrival until each agent that receives it has finished. A handler runs as an
  * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it.
  *
- * This file loads the records and dispatches the inputs. `Workload` holds the items (an item is one message at one agent) and the
- * agents' queues (`lines`). `Runs` starts handlers and processes their reports and outcomes; its `editions` are the canaries. A
- * message whose contract has the risk `gated` passes through the host's policy gate and then comes back to the actor.
+ * This file loads the records and dispatches the inputs to two helpers:
+ * - `Workload` holds the items and the agents' queues (`lines`).
+ * - `Runs` starts handlers and processes their reports and outcomes. Its `editions` are the canaries.
  *
- * In a cluster, each partition of a fleet has its own actor. `streams` carries numbered transfers, such as messages and results,
- * between partitions. `spans` tracks which partitions work on an input. One of them stores the input's signals, and `isBranch` is
- * true in the others.
+ * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and then comes back to the actor.
+ *
+ * In a cluster, each partition of a fleet has its own actor. `streams` carries numbered *transfers*, such as messages and
+ * results, between partitions. `spans` tracks which partitions work on an input. One of them stores the input's signals, and
+ * `isBranch` is true in the others.
  */
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
@@ -114,6 +116,7 @@ type FlowAnswer =
 export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   readonly name: string = FLOW_ACTOR;
   readonly recordVersion = 3;
+  /** Each activity begins new work, so no handler starts during a freeze. */
   readonly startsWork = true;
   readonly contracts: readonly Contract[];
   readonly coldTables: readonly string[] = COLD_TABLES;
@@ -157,12 +160,14 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
       else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
+      // Circuit breakers start closed, so their stored records are deleted.
       else if (table === BREAKER_TABLE) out.put(table, key, null);
       else if (KEY_TABLES.has(table)) work.keyLimits.load(table, key, value, now, out);
       else if (table === STOPPED_TABLE) wasClosed = true;
       else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
       else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
       else if (table === WANT_TABLE) work.partition!.spans.loadWant(value);
+      // `memory` and `said` are an earlier storage format's tables of states and outputs.
       else if (table === 'memory') runs.states.migrate(key, value, out);
       else if (table === 'said') work.archive.migrate(key, value, out);
     out.put('outline', FLOW_ACTOR, this.#outline as unknown as Json);
@@ -248,8 +253,9 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   }
 
   /**
-   * Writes the partition's pending changes. When the work on an input has ended, its unused signals expire, or go to the `heir`:
-   * a partition that has a dead letter of that input.
+   * Writes the partition's pending changes, and tells the node's shared limits how many handlers are running. When the work on an
+   * input has ended, its unused signals expire. If another partition (the `heir`) has a dead letter of that input, they go there
+   * instead, for the retry.
    */
   #flushPartition(now: Millis, out: ColdEffects): void {
     const { partition, items, waits, lines, recovery } = this.#work;
@@ -281,8 +287,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   }
 
   /**
-   * Handles the result of a read from the store. For an item, the result is its message, which was needed to send it to another
-   * partition (`unsent`), to make it a dead letter (`refusal`), or to start its handler.
+   * Handles the result of a read from the store. A read under an item's key returns its message, for one of three purposes:
+   * - `unsent`: to send it to another partition
+   * - `refusal`: to make it a dead letter
+   * - otherwise, to start its handler
    */
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
     const [work, { key, records }] = [this.#work, input];
@@ -302,6 +310,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
     const { type, source } = envelope;
     const { items, partition } = this.#work;
+    // `LookIntent` changes nothing. It reports the unfinished work, and like any input it is followed by starting handlers.
     if (type === flow.LookIntent.type)
       return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
@@ -347,6 +356,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
 
   #signal(id: string, name: string, data: Json, out: ColdEffects): 'taken' | 'not-open' | 'full' {
     const { waits, partition } = this.#work;
+    // A callback's signal is never buffered. Other signals are accepted only by the partition that stores the input's signals.
     if (name.startsWith(CALLBACK_PREFIX)) return waits.deliver(id, name, data, out) ? 'taken' : 'not-open';
     return partition?.spans.isBranch(id) === true ? 'not-open' : waits.signal(id, name, data, out);
   }
@@ -361,9 +371,13 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   }
 
   /**
-   * Accepts a message: an input, a gated message that has passed the policy gate, or a retried dead letter. An input may be
-   * wrapped in a `TakeIntent` or `TakeAnyIntent`. A retried dead letter names its agent in `audience`. The sender of an input
-   * gets a receipt, `<message id> <checksum of the data>`, by which it recognises a duplicate with different data.
+   * Accepts one of three kinds of message:
+   * - An input. If its own contract is not durable, it is wrapped in a `TakeIntent` or `TakeAnyIntent`.
+   * - A gated message that this actor emitted, and that has passed the policy gate. `subject` names the emitting agent.
+   * - A retried dead letter. `audience` names its agent.
+   *
+   * The sender of an input gets a receipt, `<message id> <checksum of the data>`, by which it recognises a duplicate with
+   * different data.
    */
   #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
@@ -376,13 +390,15 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     // Index the message under its user now, because the journal keeps an input even if it is rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
     if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
-    // A gated message must arrive under its own contract, not wrapped. Messages between agents are not accepted from outside.
+    // Reject a message from outside unless its contract is an input of the flow. Also reject a wrapped gated message, which must
+    // arrive under its own contract to pass the policy gate.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor)
       return out.answer({
         refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
       });
     if (isWrapped && !contract!.check(data))
       return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
+    // For an input from the flow's own process, `subject` carries the send options. It may instead name the only receiver.
     const options = envelope.source === address ? decodeInputOptions(subject) : undefined;
     const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
     const offerers = work.offerers.get(type);
@@ -433,8 +449,8 @@ function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | 
 }
 
 /**
- * The id under which the result of a retried dead letter is stored. If the dead letter was an input, that id is the third word of
- * the retry's idempotency key.
+ * The id under which the result of a retried dead letter is stored. If the dead letter was an input, the retry's idempotency key
+ * is `again <dead letter id> <result id>`.
  */
 function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
   const id = idempotencyKey.split(' ')[2];

@@ -39,7 +39,7 @@ export interface Caller {
   readonly name?: string;
 }
 
-/** Crashes of the process during an item's runs, since it last stored a step. */
+/** Crashes of the process during an item's runs, since it last stored a step. They identify a message that causes crashes. */
 export interface Crashes {
   readonly count: number;
   /** The number of those crashes in which no other handler was running. */
@@ -79,14 +79,14 @@ export class ItemRecord {
   tries: readonly FailedAttempt[] = NO_TRIES;
   /** The number of failed attempts that are no longer listed in `tries`. */
   unlisted: number | undefined = undefined;
-  /** The canary version of the last attempt. */
+  /** The canary version that ran the last attempt. Undefined for the stable version. */
   edition: string | undefined = undefined;
   /**
    * The number of failed attempts that no longer count against `maxAttempts`: attempts before the last successful operation, and
    * attempts of another version of the agent.
    */
   before: number | undefined = undefined;
-  /** Set when the canary has failed permanently, so that the stable version takes over. */
+  /** Set when the canary has failed permanently on this item, so that the stable version takes it over. */
   returned: true | undefined = undefined;
   /** The number of runs that have started. */
   run: number | undefined = undefined;
@@ -128,8 +128,8 @@ export class ItemRecord {
   /** The packed trace context of its latest run, once that run has reported one. */
   trace: string | undefined = undefined;
   /**
-   * Set if the item first ran under version 3 or later of the flow's record format. A step then keeps one position in the log
-   * across its retries, and its idempotency key depends on its name instead of its position.
+   * Set if the idempotency keys of its steps depend on their names instead of their positions. A step then also keeps one
+   * position in the log across its retries. It is absent for items that first ran before version 3 of the flow's record format.
    */
   named: true | undefined = undefined;
   /** For an input with an idempotency key: `<digest of the key> <checksum of the data>`. */
@@ -142,7 +142,10 @@ export class ItemRecord {
   declare restart?: string | undefined;
   /** A salt that is added to the idempotency keys of its steps after a retry from a given step. */
   declare repeat?: string | undefined;
-  /** Set for a retried dead letter whose step log did not match its handler. It restarts from the top if it still does not. */
+  /**
+   * Set for a retried dead letter that failed because its step log did not match its handler. If the log still does not match,
+   * the item restarts from the top.
+   */
   declare restartsOnMismatch?: true | undefined;
   /**
    * The key of the calling item, if the caller is in another partition or no longer waits for this item. The caller may make the
@@ -150,8 +153,8 @@ export class ItemRecord {
    */
   declare owner?: string | undefined;
   /**
-   * Set if some of this item's callees have failed or were cancelled, and their progress is kept in case it repeats the call. The
-   * list has the other partitions that keep such callees.
+   * Set if this item has left callees behind: they failed or were cancelled, and their progress is kept in case it repeats the
+   * call. The list has the other partitions that keep such callees, and is empty if all are local.
    */
   declare leftIn?: readonly number[] | undefined;
   /** Set once its runs only replay the handler to find and run its compensations. */
@@ -174,9 +177,7 @@ export class ItemRecord {
   declare limitKey?: string | undefined;
   /** Whether the item has requested or received the permit that it needs to run under `perKey` limits (see `key-limits.ts`). */
   declare permit?: 'asked' | 'granted' | undefined;
-  /**
-   * Under a `perKey` budget: `allowance` is what the item may still spend, and `wanted` is the amount of a step that exceeded it.
-   */
+  /** Under a `perKey` budget: what the item may still spend. If a step needs more than that, `wanted` is the step's amount. */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;
 }
@@ -255,7 +256,7 @@ export class Items {
     return found === undefined ? this.forMessage(id) : found instanceof Item ? [found] : found;
   }
 
-  /** An open item of the input with this digest of an idempotency key. */
+  /** Returns an open item whose input had this idempotency key. `digest` is the first half of `ItemRecord.inputKey`. */
   withInputKey(digest: string): Item | undefined {
     return this.#byInputKey.get(digest);
   }
@@ -337,6 +338,7 @@ export class Items {
     this.#byKey.delete(item.key);
     if (inputKey !== undefined && this.#byInputKey.get(inputKeyDigest(inputKey)) === item) {
       this.#byInputKey.delete(inputKeyDigest(inputKey));
+      // If another agent still has the message, index its item under the input's key instead.
       for (const other of this.forMessage(item.id)) this.setInputKey(other, other.record.inputKey);
     }
     const sameInput = this.#byCorrelation.get(correlation);

@@ -1,10 +1,10 @@
 /**
- * Enforces an agent's `perKey` limits: the concurrency, rate and budget for each value of a key, such as a customer. Each run of
- * an item (a message at an agent) needs a permit, which the partition that owns the key grants. An item in another partition
- * requests the permit with a transfer (a message between partitions), so the limits are exact without rerouting messages.
+ * Enforces an agent's `perKey` limits: the concurrency, rate and budget for each value of a key, such as a customer. Each run
+ * (one call of a handler) needs a *permit*, which the partition that owns the key grants. An item in another partition requests
+ * the permit with a *transfer* (a message between partitions), so the limits are exact without rerouting messages.
  *
- * An item sends `ask`, receives `grant`, reports `start` and `spend`, and ends with `release`. A group is the state of one key of
- * one agent. An allowance is the part of the key's budget that comes with a permit.
+ * An item sends `ask`, receives `grant`, reports `start` and `spend`, and ends with `release`. A *group* is the state of one key
+ * of one agent. An *allowance* is the share of the key's budget that comes with a permit.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -61,7 +61,10 @@ export function hashLimitKey({ key }: KeyLimit, { data, user }: FlowMessage): st
   return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(0, 24);
 }
 
-/** Whether the item's run had too little allowance for a step, and must return its permit before it can get more. */
+/**
+ * Whether the item's allowance was too small for a step, and it still holds that permit. It gets a larger allowance only with its
+ * next permit.
+ */
 export function awaitsAllowance({ record }: Item): boolean {
   return record.wanted !== undefined && (record.running || record.allowance !== undefined);
 }
@@ -111,6 +114,8 @@ export class KeyLimits {
       out,
     );
     this.#requesting = null;
+    // If the key is owned by this partition, the permit may have been granted already. Otherwise free the message's memory while
+    // it waits.
     if (record.permit === 'asked') item.message = null;
     return record.permit !== 'asked';
   }
@@ -170,6 +175,7 @@ export class KeyLimits {
     } else if (transfer.do === 'spend') this.#useBudget(group, permit, transfer.amount, now, out);
     else if (permit === undefined) return;
     else if (transfer.do === 'release') this.#remove(permit, out);
+    // The remaining request is `start`.
     else if (permit.isGranted && permit.needsRate) this.#useRate(permit, now, out);
     this.grant(group, now, out);
   }
@@ -183,8 +189,9 @@ export class KeyLimits {
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
-        // Count granted permits that have not started as if they had. Otherwise they would all start together when the agent has
-        // free slots again. `spare` is what then remains of the burst, and `from` is the earliest time for the next start.
+        // Treat granted permits that have not started as if they had. Otherwise they would all start together when the agent has
+        // free slots again. `spare` is what remains of the burst after those and this one, and `from` is the earliest time at
+        // which this one may start.
         const spare = burstSize(rateLimit) - 1 - group.unstarted;
         const from = group.arrivalAt - (spare * rateLimit.perMs) / rateLimit.max;
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
@@ -217,6 +224,7 @@ export class KeyLimits {
     }
     wakesAt = Math.min(wakesAt > now ? wakesAt : Infinity, renewal);
     if (wakesAt !== Infinity) return out.timer(KEY_TIMER + name, Math.ceil(wakesAt));
+    // Forget the group once it has no permits, spending or rate state left.
     if (group.granted.size + group.waiting.length > 0 || group.account !== null) return;
     if (group.arrivalAt > 0) out.put(KEY_RATE_TABLE, name, null);
     this.#groups.delete(name);

@@ -2,7 +2,8 @@
  * The plan of a flow: its agents as plain data, with their contracts and limits, and the validation of how they are wired
  * together. The handlers are not part of the plan. They run as activities.
  *
- * Throughout, `takes` are input contracts and `says` are output contracts.
+ * Throughout, `takes` are input contracts and `says` are output contracts. An agent's `offers` are the contracts that it can be
+ * called with.
  */
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { RetryPolicy } from '../../../core/structures/index.ts';
@@ -42,8 +43,8 @@ export interface FlowAgent {
   /** How `skein shards` describes this shard. */
   readonly profile?: { readonly kind: string; readonly scope: Readonly<Record<string, string>> };
   /**
-   * Only for `BROKER_AGENT`. For each contract type: the regions that its requests can be bound to. Each region comes with the
-   * name of an agent whose placement is in that region.
+   * Only for `BROKER_AGENT`, to keep a request in its region. For each contract type, it lists the regions that a request can be
+   * bound to. Each region is paired with an agent that is placed there, and the request follows that agent's placement.
    */
   readonly regions?: Readonly<Record<string, readonly (readonly [region: string, agent: string])[]>>;
   /** The most that one message may spend and reserve, in US dollars. */
@@ -198,6 +199,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
       problems.push(
         `${type} ${isFlowInput ? 'is an input of the flow' : `is emitted by ${producers}`}, but no agent receives it`,
       );
+    // A contract needs no producer if it is only called (offered, and not an output), or if a system agent receives it.
     if (producers === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(receivers))
       problems.push(
         `${type} is ${receivers === 'the flow' ? 'an output of the flow' : `an input of ${receivers}`}, but no agent emits it`,
@@ -209,8 +211,10 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
 }
 
 /**
- * For each agent: its consumers, the agents that receive what it emits. A `cyclic` consumer can send messages back to the agent,
- * so backpressure from that consumer could deadlock, and the exchange could go on forever. All other consumers are `downstream`.
+ * Splits each agent's consumers, the agents that receive what it emits, into two groups:
+ * - `cyclic` consumers can send messages back to the agent. Backpressure from them could deadlock, and the exchange could go on
+ * forever.
+ * - `downstream` consumers are all others.
  */
 export function consumersByAgent(
   agents: readonly FlowAgent[],

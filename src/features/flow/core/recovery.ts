@@ -1,11 +1,13 @@
 /**
- * Turns the failed items of a flow actor into dead letters, and continues an item from its stored steps when its dead letter is
- * retried or its caller repeats the call. The progress that this needs is *retained* after the item has ended (see
+ * Turns the failed items of a flow actor into dead letters. It also continues an item from its stored steps, when its dead letter
+ * is retried or its caller repeats the call. The progress that this needs is *retained* after the item has ended (see
  * `retained.ts`).
  *
- * An item is one message at one agent. When a handler calls another agent, the new item is the callee, and the key of the calling
- * item is its `owner`. `origin` is the caller's partition, if that is another one. `letter` is the id of a dead letter. The
- * broker is the system agent that hands a request to one of several shards.
+ * - When a handler calls another agent, the new item is the *callee*, and the key of the calling item is its `owner`. `origin` is
+ * the caller's partition, if that is another one.
+ * - `leftIn` is set on a caller whose callees are retained, and lists the other partitions that keep some.
+ * - `letter` is the id of a dead letter. The host stores it under the key `own/<letter>`, and `out.settleLetter` removes it.
+ * - The *broker* is the system agent that hands a request to one of several shards.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
@@ -41,14 +43,14 @@ export class Recovery {
     const work = this.#lifecycle;
     const { record, message } = item;
     if (record.agent === TOOL_AGENT && refusal.reason === 'denied' && this.decline(item, refusal, context, out)) return;
+    // The dead letter needs the message. Read it from disk, after which this method is called again.
     if (message === null) {
       record.refusal = refusal;
       work.items.save(item);
       return work.readMessage(item, out);
     }
-    // When a shard hands a request back, the request gets no dead letter, because that could be retried while another shard does
-    // the same work. If no shard takes over, the broker's item becomes a dead letter, and a retry of that dead letter continues
-    // this item.
+    // A request that a shard hands back gets no dead letter, because someone could retry it while another shard does the same
+    // work. If no shard takes over, the broker's item becomes a dead letter instead, and retrying that continues this item.
     const isAwaited = (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
     const isHandedBack = mayReassign && isAwaited && this.callerKey(item)?.startsWith(`${BROKER_AGENT}/`) === true;
     const letter = isHandedBack ? undefined : this.storeDeadLetter(record.agent, message, refusal, item, context, out);
@@ -85,7 +87,7 @@ export class Recovery {
   }
 
   /**
-   * Stores a dead letter and returns its id. It is addressed to this agent alone, because other agents may have finished the same
+   * Stores a dead letter and returns its id. A retry goes to this agent alone, because other agents may have finished the same
    * message long ago.
    */
   storeDeadLetter(
@@ -108,9 +110,11 @@ export class Recovery {
       audience: work.agentAddress(agent),
       session: userSession(message),
     };
+    // The key carries the id under which the retry must store its result.
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const extraFields = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...extraFields });
+    // `bury` adds the envelope to the host's dead letters.
     out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnose(item));
     this.#recordFailure(agent, message, refusal, item, context.now, out);
     return letter;
@@ -154,8 +158,8 @@ export class Recovery {
   }
 
   /**
-   * Call when an item finishes. If it is a callee whose dead letter was retried separately, its result is retained, because its
-   * caller may be retried later and ask for it.
+   * Call when an item finishes. A callee's dead letter can be retried before its caller's. The callee's result is then retained,
+   * so that the caller gets it when it is retried too.
    */
   finished(item: Item, ending: Ending, out: ColdEffects): void {
     if (item.record.remote === undefined && this.retained.get(item.key) !== undefined) this.retain(item, { ending }, out);
@@ -273,6 +277,7 @@ export class Recovery {
     Object.assign(record, this.retained.get(item.key)!.progress);
     if (record.view !== undefined) record.view = { ...record.view };
     items.setInputKey(item, record.inputKey);
+    // Do not start before any cancelled callees have stopped.
     record.awaitsCallees = true;
     const step = record.compensating === true ? undefined : from;
     if (record.compensating === true) cancellation.markCancelled(item);

@@ -1,9 +1,10 @@
 /**
- * The types that a flow actor and a handler's activity exchange for one run (one call) of the handler: the message, the
+ * The types that a flow actor and a handler's activity exchange for one *run* (one call) of the handler: the message, the
  * activity's payload, and its possible outcomes.
  *
- * The step log holds the stored results of a message's steps and waits. A state is stored in parts: a snapshot followed by
- * patches. A "run without a host" is a direct call of the handler, such as in a test or a replay.
+ * - The *step log* holds the stored results of a message's steps and waits.
+ * - An agent's state is stored in *parts*: a snapshot followed by patches.
+ * - A *run without a host* is a direct call of the handler, such as in a test or a replay.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
@@ -43,7 +44,9 @@ export interface AgentPayload {
   readonly edition?: string;
   /** The number of this run for the message, starting at 1. Absent in an activity that record version 1 started. */
   readonly run?: number;
-  /** Replaces the idempotency key of a request that may go to several shards in turn. */
+  /**
+   * For a shard: replaces the message's idempotency key, so that it stays the same if the request is reassigned to another shard.
+   */
   readonly requestKey?: string;
   /** Set if the message has a step log to read. */
   readonly hasSteps?: true;
@@ -52,9 +55,10 @@ export interface AgentPayload {
   /** The owner under which an older release stored this state. It is read if `stateOf` has no state. */
   readonly formerStateOf?: string;
   /**
-   * This field and the next four are copied from `ItemRecord` in `items.ts`. `named`: the idempotency keys of steps derive from
-   * their names. `restart` and `repeat`: salts that change those keys after a retry. `compensating`: the run only undoes finished
-   * steps.
+   * This field and the next four are copied from the item's record:
+   * - `named`: the idempotency keys of steps derive from their names instead of their positions.
+   * - `restart` and `repeat`: salts that change those keys after a retry.
+   * - `compensating`: the run only undoes finished steps.
    */
   readonly named?: true;
   readonly restart?: string;
@@ -91,8 +95,8 @@ export interface Emitted {
 export interface Completed {
   readonly said: readonly Emitted[];
   /**
-   * The count and digest of emitted messages that were sent to the actor in advance because of their size. They precede those in
-   * `said`. A replay compares the digest.
+   * Emitted messages that are too large for one outcome are sent to the actor in advance, and precede those in `said`. This has
+   * their count, and a digest that a replay compares.
    */
   readonly staged?: { readonly count: number; readonly digest: string };
   readonly state?: StateChange;

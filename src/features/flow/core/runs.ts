@@ -1,16 +1,18 @@
 /**
  * The runs of handlers, as the flow actor sees them: when a run starts, how its requests are handled, and what its outcome does
- * to its item. An item is one message at one agent, and a run is one activity that calls the handler for it. An attempt spans
- * several runs if the handler is suspended in between.
+ * to its item. A *run* is one activity that calls the handler for an item. An attempt spans several runs if the handler is
+ * suspended in between.
  *
- * - `lines` are the agents' queues, and an item's lane is its ordering key. `queue.end` frees an item's concurrency slot and
- * tells the agent's circuit breaker how the run went: `worked`, `failed`, `halted`, or `unclear` if it says nothing about the
- * agent's health.
- * - A suspect is an item that was running when the process crashed (see `suspects.ts`).
+ * - `lines` are the agents' queues, and an item's *lane* is its ordering key.
+ * - `queue.end` frees an item's concurrency slot and tells the agent's circuit breaker how the run went: `worked`, `failed`,
+ * `halted`, or `unclear` if it says nothing about the agent's health.
+ * - `editions` chooses between an agent's canary and its stable version.
+ * - A *suspect* is an item that was running when the process crashed. It may have to run alone, so that a further crash can be
+ * blamed on it (see `suspects.ts`).
  * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from the caller's budget.
- * - Under `perKey` limits a run needs a permit, which comes with an allowance to spend (see `key-limits.ts`).
- * - A compensation is an undo function from `ctx.onAbort`, which runs when an item is cancelled.
- * - A gated message is one whose contract has `risk: 'gated'`. It must pass the host's policy gate before it is routed.
+ * - Under `perKey` limits a run needs a *permit*, which comes with an *allowance* to spend (see `key-limits.ts`).
+ * - A *compensation* is an undo function from `ctx.onAbort`, which runs when an item is cancelled.
+ * - A *gated* message is one whose contract has `risk: 'gated'`. It must pass the host's policy gate before it is routed.
  */
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import {
@@ -81,8 +83,8 @@ export class Runs {
   /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
   #lastEnd: 'closed' | 'crashed' | 'alone' = 'closed';
   /**
-   * Running at-most-once handlers that have made a call. They cannot be suspended, so backpressure is switched off while any
-   * exists: it could keep the agents that they wait for from starting.
+   * Running at-most-once handlers that have made a call. They cannot be suspended, so they keep their slots while they wait.
+   * While any exists, backpressure is switched off, because it could keep the called agents from starting.
    */
   readonly #blockingCallers = new Set<Item>();
 
@@ -109,6 +111,9 @@ export class Runs {
   /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
   inherit(running: readonly Item[], wasClosed: boolean): void {
     for (const item of running) this.#startedBeforeLoad.add(item);
+    // In a cluster, `previousHolder` says how the partition's last owner ended: `survived`, `died`, or `isolating` if it died
+    // while running one suspect of this partition. Only then can a single running handler be blamed. An embedded flow has no
+    // other partitions, so it counts as `isolating`.
     const holder = this.#workload.options.partition?.previousHolder ?? 'isolating';
     if (wasClosed || holder === 'survived' || this.#workload.options.isReloading?.() === true) this.#lastEnd = 'closed';
     else
@@ -160,6 +165,7 @@ export class Runs {
     const { name, kind, timeoutMs, scopes, order } = queue.agent;
     const lane = work.laneFor(item);
     const version = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
+    // The item changes versions, so its earlier failures no longer count against `maxAttempts`.
     if (version !== record.edition) {
       record.before = item.failures;
       if (version === undefined && this.editions.hasCanary(name)) this.#discardCanarySteps(item, context, out);
@@ -167,6 +173,7 @@ export class Runs {
     if (queue.rate !== null) out.put(RATE_TABLE, name, queue.rate.record(now));
     work.keyLimits.started(item, now, out);
     if (record.log === undefined) record.now = now - work.waits.clockOffset;
+    // Only a new item gets idempotency keys by step name. One from an older record format keeps its keys by position.
     if (record.run === undefined && item.failures === 0) record.named = true;
     record.edition = version;
     record.running = true;
@@ -187,7 +194,8 @@ export class Runs {
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
     const caller = queue.agent.isShard === true ? work.recovery.callerKey(item) : undefined;
-    // The key includes the time of the message, because an id that the sender chose can be reused later.
+    // For a request from the broker, use a key that is the same for every shard. It includes the time of the message, because an
+    // id that the sender chose can be reused later.
     if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`;
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
@@ -197,6 +205,7 @@ export class Runs {
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
+    // Only a message with an ordering key can have a state. `former` is the key under which an older release stored it.
     if (lane !== item.id && (this.states.isUsedBy(name) || queue.agent.isMetered === true)) {
       const { owner, former } = stateOwner(name, lane);
       payload.stateOf = owner;
@@ -266,10 +275,12 @@ export class Runs {
         }
         return work.waits.pause(item, report, now + report.ms, error, out);
       }
+      // A wait received a signal after it had lost a `Promise.race`, and gives the signal back.
       case 'return':
         work.waits.withdraw(item, report.lost ?? [], out);
         work.items.append(item, { is: 'returned', at: report.at }, out);
         return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
+      // `announce`, `blame` and `patch` only add an entry to the step log; `steps.ts` describes each.
       case 'announce':
         return work.items.append(item, { is: 'announced', ...operationIdentity(report), inputs: report.inputs }, out);
       case 'blame':
@@ -282,6 +293,7 @@ export class Runs {
       case 'start':
         this.budgets.release(item.key, report.at, out);
         return work.startDetached(item, report, context, out);
+      // One part of a long list, such as the arguments of a `callAll`. It is kept in memory until the list is used.
       case 'stage': {
         const list = (item.staged ??= new Map<number, Json[]>()).get(report.at) ?? [];
         list.push(...report.list);
@@ -311,6 +323,7 @@ export class Runs {
     this.reserveForCalls(item, out);
     // A suspect is restarted without passing through its queue, so it keeps its per-key permit.
     if (item.record.crashes === undefined && !this.#paysForMembers(item)) work.keyLimits.release(item, context.now, out);
+    // A step of this item waits for a larger allowance, so check the waiting operations again.
     if (item.record.wanted !== undefined) this.budgets.checkAgain();
     if (breaker.isOpen === wasOpen) return;
     if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
@@ -380,7 +393,8 @@ export class Runs {
     // An at-most-once handler may have run, unless the host refused to start it.
     const mayHaveRunOnce = queue.agent.kind === 'once' && outcome.status !== 'refused';
     // If the actor was reloaded during the run, it has lost the messages that the run sent in advance (`staged`). The outcome is
-    // then only usable if it is a completion that contains everything itself.
+    // then usable only if the handler completed (it has `said`) and staged nothing. A run of `OUTPUT_AGENT` is never usable then,
+    // because its output is published from the message in memory.
     const isSelfContained = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
     if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
       if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
@@ -447,8 +461,8 @@ export class Runs {
   }
 
   /**
-   * Fails an operation that does not fit under `maxCostUsd`, which never renews, unlike a budget. Compensations always run.
-   * Returns whether the operation was failed.
+   * Fails an operation that does not fit under the agent's `maxCostUsd`, and returns whether it did. Unlike a budget, that limit
+   * never renews, so waiting would not help. Compensations, whose positions start at `COMPENSATIONS`, always run.
    */
   #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
     const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
@@ -678,6 +692,7 @@ export class Runs {
         };
         work.route(message, { from: agent, isHeld: held === true, options: inheritedOptions(item) }, context, out);
       }
+      // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
       if (input !== undefined) this.#recordLatency(WHOLE, now - input.at, out);
     }
@@ -702,6 +717,7 @@ export class Runs {
     this.#countFailure(agent.name, now, out);
     if (isFault) this.editions.judge(item, null, isLast, now, out);
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
+    // A shard may hand the request to another one if it, or one of its steps, has only run out of attempts.
     const mayReassign = agent.isShard === true && agent.kind !== 'once' && (!isFinal || record.failure?.isExhausted === true);
     if (isLast && !fallsBack) return work.recovery.failPermanently(item, refusal, context, out, mayReassign);
     const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
@@ -716,6 +732,7 @@ export class Runs {
     record.spends = undefined;
     record.from = isLast ? now : retry.at;
     if (!isLast) return out.timer(item.key, retry.at);
+    // The canary has failed for good, so the stable version takes the item over.
     record.returned = true;
     work.requeue(item);
   }

@@ -1,7 +1,7 @@
 /**
  * Records the time series of each agent of a flow: completions, failures, spending and latency. Counts and spending are already
- * durable totals, so the first activity in an interval only stores a sample of those totals, and a reader subtracts one sample
- * from the next. Each time range is a ring buffer of records, so storage is bounded.
+ * durable totals. So it is enough to store a sample of those totals before their first change in each interval, and a reader
+ * subtracts one sample from the next. Each time range is a ring buffer of records, so storage is bounded.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -12,7 +12,7 @@ import type { Counters } from './status.ts';
 
 /** Has a `Sample` under `<range>/<agent>/<slot>`. Its records stay on disk. */
 export const SAMPLE_TABLE = 'sample';
-/** Has a `SeriesHead` under `<agent>`, and the `Histogram` of the latencies since that sample under `<agent>/recent`. */
+/** Has a `SeriesHead` under `<agent>`, and the `Histogram` of the latencies since the latest sample under `<agent>/recent`. */
 export const SERIES_TABLE = 'series';
 
 const MINUTE = 60_000;
@@ -29,7 +29,7 @@ export const SERIES_RANGES: Readonly<Record<SeriesRange, { readonly intervalMs: 
   '30d': { intervalMs: 720 * MINUTE, slots: 60 },
 };
 
-/** The entries of a `latencySketch`. */
+/** The buckets of a `latencySketch`, with their counts. */
 export type Histogram = readonly (readonly [bucket: number, count: number])[];
 
 /**

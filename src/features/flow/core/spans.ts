@@ -1,13 +1,13 @@
 /**
  * Tracks the work that one input causes across the partitions of a cluster, so that signals and cancellation reach all of it. A
- * span is one partition's record of that work, and `id` is always the id of the input. Spans are unrelated to tracing.
+ * *span* is one partition's record of that work, and `id` is always the id of the input. Spans are unrelated to tracing.
  *
  * The partitions with a span form a tree, as in Dijkstra and Scholten, "Termination detection for diffusing computations" (1980).
- * The sender of the first message that a partition receives becomes its parent. The partition acknowledges every later message at
- * once with a `release`, but acknowledges the first message only when its own work has ended.
+ * When a partition receives its first message for an input, the sender becomes its parent. Each message is acknowledged with a
+ * `release`: later messages at once, and the first only when the partition's own work has ended.
  *
- * The root buffers the signals that are sent to the input. A partition in which a handler waits for a signal asks the root for it
- * with a `want`.
+ * The root of the tree buffers the signals that are sent to the input. If a handler in another partition waits for a signal, that
+ * partition asks the root for it with a `want`.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -155,9 +155,9 @@ export class Spans implements RemoteWaits {
   }
 
   /**
-   * Writes the spans that have changed, and ends those without work. Returns a pair for each ended span: its id, and the
-   * partition to send the unused signals to (`heir`). That partition is undefined unless this is the root and the heir is another
-   * partition.
+   * Writes the spans that have changed, and ends those without work. Returns the id of each ended span, paired with the partition
+   * to send its unused signals to. Only the root sends signals, and only to an `heir` other than itself; in all other cases the
+   * partition is undefined.
    */
   flush(hasItems: (id: string) => boolean, hasDeadLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
     const ended: [Id, number | undefined][] = [];

@@ -57,8 +57,8 @@ export interface FlowStatus {
   readonly pressed: boolean;
   readonly agents: readonly AgentStatus[];
   /**
-   * The end-to-end latency and count of the whole flow: from an input until it causes a message of the contract in the flow's
-   * option `slo.until`.
+   * The end-to-end latency and count of the whole flow. It is measured from an input's arrival until the input causes a message
+   * of the contract `slo.until`, an option of the flow.
    */
   readonly whole: Pick<AgentStatus, 'p50' | 'p95' | 'done' | 'slo'>;
   /** The account of all agents together, or null if there is no budget and nothing was spent. */
@@ -247,6 +247,7 @@ export class Counters {
     const before = this.counts.get(name) ?? NO_COUNTS;
     const done = before.done + 1;
     if (times.count > QUANTILE_EVERY && done % QUANTILE_EVERY !== 0) return this.#set(name, { ...before, done });
+    // Quantiles are given in parts per million.
     return this.#set(name, { ...before, done, p50: times.quantile(500_000), p95: times.quantile(950_000) });
   }
 

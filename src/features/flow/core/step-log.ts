@@ -17,9 +17,11 @@ export interface LoggedOperation {
   /** The label of its parallel branch (see `operation-order.ts`). Empty in sequential code. */
   readonly branch: string;
   /**
-   * A `paused` operation waits for its next attempt or for a budget, and is `due` once that wait is over. A `void` operation has
-   * to start again, and the handler may now start a different one at this position. A `dormant` operation is a signal wait that
-   * lost a `Promise.race` and gave its signal back.
+   * Besides `begun` and `ended`:
+   * - `paused`: it waits for its next attempt or for a budget.
+   * - `due`: that wait is over.
+   * - `void`: it has to start again, and the handler may now start a different operation at this position.
+   * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
    */
   state: 'begun' | 'paused' | 'due' | 'ended' | 'void' | 'dormant';
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
@@ -48,15 +50,15 @@ export class StepLog {
   /** The names that the handler has passed to `ctx.patched`. */
   readonly patches: Set<string> = new Set();
   /**
-   * By operation position: the number of writes to the message's output stream that the handler made outside steps after that
-   * operation. A rewind (a retry from an earlier step) keeps these counts, so that the chunks can be discarded.
+   * By operation position: how many times the handler wrote to the message's output stream after that operation, outside any
+   * step. A rewind (a retry from an earlier step) keeps these counts, so that the chunks can be discarded.
    */
   readonly written: Map<number, number> = new Map();
   /** The number of entries. */
   length = 0;
   /** One more than the highest position of an operation, not counting compensations (`ctx.onAbort`). */
   extent = 0;
-  /** Whether any operation has a numbered branch label, such as `?3`. */
+  /** Whether any branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
   hasNumbered = false;
   /** The step that a retry was to start from, if the log does not have it. */
   unknownStep: string | null = null;

@@ -1,10 +1,12 @@
 /**
  * The protocol between a running handler and the flow actor. The handler sends requests (`StepRequest`), and the actor appends
- * entries (`StepEntry`) to the message's step log. A handler numbers its operations in the order in which it starts them, and the
- * log has the order in which they ended.
+ * entries (`StepEntry`) to the message's *step log*. A handler numbers its operations in the order in which it starts them, and
+ * the log has the order in which they ended.
  *
- * A run is one call of the handler. A callee is the message that a `call` creates at another agent. A compensation is an undo
- * function from `ctx.onAbort`. A timeline is the view of a message's history that is built from the journal.
+ * - A *run* is one call of the handler.
+ * - A *callee* is the message that a `call` creates at another agent.
+ * - A *compensation* is an undo function from `ctx.onAbort`.
+ * - A *timeline* shows a message's history, as in `skein explain`. It is built from the journal.
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
@@ -85,8 +87,9 @@ export type StepEntry =
   /** A wait that had lost a `Promise.race` gave its signal back, or was withdrawn. It starts again if it is awaited again. */
   | { readonly is: 'returned'; readonly at: number }
   /**
-   * Written before a step or call starts in a parallel branch that has done I/O outside steps, because such branches may start in
-   * another order in a replay. `inputs` are hashes of the values that the operation uses, which the replay compares.
+   * Lets a replay detect parallel branches that have swapped their work. Branches that do I/O outside steps may start in another
+   * order, so this entry is written before such a branch starts a step or call. `inputs` are hashes of the values that the
+   * operation uses, which the replay compares.
    */
   | (Operation & { readonly is: 'announced'; readonly inputs: readonly string[] })
   /** A callee has failed or was cancelled. If the call is made again, the message `id` continues from its stored steps. */
@@ -99,9 +102,9 @@ export type StepEntry =
    */
   | { readonly is: 'resumed'; readonly from?: string }
   /**
-   * The handler has written to the message's output stream. The stream is divided into parts, one per operation: the part `at`
-   * has the chunks that the step `at` wrote, and those that the handler wrote after that operation had ended. `count` is the
-   * number of writes outside the step, or null once the part is discarded.
+   * The handler has written to the message's output stream. The stream is divided into parts, one per operation. The part `at`
+   * has the chunks that the step `at` wrote, followed by those that the handler wrote after that operation, outside any step.
+   * `count` is the number of these later writes, or null once the part is discarded.
    */
   | { readonly is: 'wrote'; readonly at: number; readonly count: number | null }
   /** The marker of `ctx.patched`. */
@@ -128,12 +131,12 @@ export interface StreamWrite {
   readonly parts: readonly (readonly [at: number, count: number | null])[];
 }
 
-/** What the journal keeps of a model call in addition to its new messages. */
+/** What the journal keeps of a model call, besides the prompt messages that are new in it. */
 export interface ModelNote {
   readonly name: string;
   /** Identifies the conversation: it is the same for all calls of one tool loop of a handler. */
   readonly thread: number;
-  /** The number of messages up to the model's last answer, which are not recorded again. */
+  /** How many prompt messages precede the new ones. They end with the model's last answer, and are not recorded again. */
   readonly earlier: number;
 }
 
@@ -170,7 +173,7 @@ export type StepRequest =
     })
   /**
    * Starts a call. Its arguments were sent before in `stage` requests. If `isRepeated` is set, each argument is a `RepeatedCall`.
-   * `type` is the called contract, if that differs from the operation's `name`.
+   * `type` is the called contract, if that differs from the operation's `name`, and `to` selects one agent that offers it.
    */
   | (Operation & {
       readonly do: 'call';

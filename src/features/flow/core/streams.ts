@@ -43,6 +43,7 @@ export interface MessageTransfer {
   readonly owner?: string;
   /** For a call: the agents and ordering keys of all handlers that wait for it, to detect deadlocks. */
   readonly callers?: readonly string[];
+  /** The sender's loop detection for the input that caused this message. */
   readonly followed?: Readonly<TrackedInput>;
   readonly options?: InputOptions;
 }

@@ -29,8 +29,8 @@ const TIME_MAX = 2 ** 48;
 const NUMBER_DIGITS = 10;
 
 /**
- * An entry of a batch: a chunk, or the instruction to discard the earlier chunks of one part (null for all). A part is the
- * position of the handler's operation that the chunk belongs to.
+ * An entry of a batch. The stream is divided into parts, each numbered by the position of the handler's operation that wrote it.
+ * `[part, chunk]` adds a chunk, `[part]` discards the earlier chunks of that part, and `[null]` discards all.
  */
 export type StreamEntry = readonly [part: number, chunk: Json] | readonly [part: number | null];
 
@@ -74,8 +74,9 @@ export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Ef
   if (write.status !== undefined) out.put(VIEW_TABLE, viewKey(item.key) + STATUS_SUFFIX, write.status);
   if (write.attributes !== undefined) setAttributes(item, write.attributes, out);
   for (const [at, count] of write.parts) {
-    // The crash count restarts when the step log grows beyond `crashes.log`. Advance `crashes.log` with the new entry, or a
-    // handler that writes and then crashes the process would be retried forever.
+    // An item's crash count restarts when its step log grows beyond `crashes.log`, since that shows progress. A stream write is
+    // no progress, so advance `crashes.log` with the new entry. Otherwise a handler that writes and then crashes the process
+    // would be retried forever.
     const { crashes, log = 0 } = record;
     if (crashes?.log === log) record.crashes = { ...crashes, log: log + 1 };
     items.append(item, { is: 'wrote', at, count }, out);

@@ -2,10 +2,11 @@
  * The durable waits of handlers in a flow actor: sleeps, signals, the next attempt of a step, and a budget. Also buffers the
  * signals that arrive before a handler waits for them.
  *
- * An item is one message at one agent, and `at` is the position of an operation in its step log. A signal is sent to an `id`:
- * either one message, or an input of the flow (`correlation`) and so all messages that this input caused.
+ * `at` is the position of an operation in an item's step log. A signal is sent to an `id`. That is either the id of one message,
+ * or that of an input of the flow (`correlation`), which addresses all messages that the input caused.
  *
- * Timers use host time, which never goes backwards. If the machine's wall clock is set back, host time is therefore ahead of it.
+ * Timers use *host time*, which never goes backwards. If the machine's wall clock is set back, host time is therefore ahead of
+ * it.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -34,7 +35,8 @@ const BUFFERED_SIGNALS_MAX = 10_000; // for one message; they are held in memory
 const RETURNED_SIGNAL_BASE = -1e9;
 const CLOCK_NOISE_MS = 100;
 const CLOCK_CHECK_MS = 5000;
-// How long unused signals are kept, because an emitted message is briefly in no queue while it passes the policy gate.
+// How long unused signals are kept after their message's work seems to have ended. An emitted message is briefly in no queue
+// while it passes the policy gate, and may still need them.
 export const LINGER_MS = 1_000;
 
 export interface Wait extends Operation {
@@ -78,7 +80,7 @@ export interface WaitsOptions {
 /** In a cluster: access to the waits and signals of an input in other partitions. */
 export interface RemoteWaits {
   isOpen(id: string): boolean;
-  /** Requests a signal that a handler here waits for from the partition that buffers the input's signals. */
+  /** Call when a handler here waits for a signal. It requests the signal from the partition that buffers the input's signals. */
   want(id: Id, name: string, out: Effects): void;
   /** Forwards a signal if a handler in another partition waits for it. Returns whether one does. */
   pass(id: string, name: string, data: Json, out: Effects): boolean;
@@ -178,9 +180,7 @@ export class Waits {
     return this.#overBudget.size > 0 && this.#waits.get(key)?.some(isForBudget) === true;
   }
 
-  /**
-   * Offers each of the agent's operations that wait for a budget to `admit`, the oldest first, and resumes those that it accepts.
-   */
+  /** Resumes those of the agent's operations that now fit into the budgets. It asks `admit` about each, the oldest first. */
   admitWaiting(agent: string, admit: (key: string, at: number, reserve: Spend | undefined) => boolean, out: Effects): void {
     for (const [wait, key] of this.#overBudget.get(agent) ?? []) {
       if (!admit(key, wait.at, wait.reserve)) continue;
@@ -199,6 +199,7 @@ export class Waits {
     if (!this.isOpen(id) && !(isReturned && this.#options.hasDeadLetterFor(id))) return 'not-open';
     const buffered = this.#bufferedSignals.get(id) ?? [];
     if (buffered.length >= BUFFERED_SIGNALS_MAX && !isReturned) return 'full';
+    // Returned signals have their own, negative range of numbers. Continue the numbering in the signal's range.
     const last = isReturned
       ? (buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2)?.number ?? RETURNED_SIGNAL_BASE)
       : Math.max(0, buffered.at(-1)?.number ?? 0);
@@ -357,8 +358,8 @@ function itemAgent(itemKey: string): string {
 }
 
 /**
- * Whether the signal name `sent` matches `awaited`, either exactly or as the name within that contract type: `answer` matches
- * `shop.event.answer.v1`.
+ * Whether the name of a sent signal matches the awaited one. If `awaited` is a contract type, its short name matches too:
+ * `answer` matches `shop.event.answer.v1`.
  */
 export function matchesSignal(sent: string, awaited: string): boolean {
   return sent === awaited || sent === /^[^.]+\.[^.]+\.([^.]+)\.v\d+$/.exec(awaited)?.[1];

@@ -184,7 +184,8 @@ export class Workload implements Lifecycle {
       if (record.running) continue;
       if (record.permit === 'asked') queue.suspended += 1;
       else if (record.refusal !== undefined) this.readMessage(item, out);
-      // The agent's `order` option has changed, so the item runs again when it is first in its lane.
+      // The agent's `order` option has changed, so another item is now ahead of this one. Clear its wait, so that it runs again
+      // once it is first in its lane.
       else if (!isFirst) record.wait = undefined;
       else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
         queue.suspended += 1;
@@ -213,7 +214,7 @@ export class Workload implements Lifecycle {
     linkMessage(given, message, out);
     const { from, only, resultId, inputKey, options } = route;
     for (const agent of only === undefined ? (this.#receivers.get(message.type) ?? []) : [only]) {
-      // A message that the host does not deduplicate has arrived twice.
+      // Skip a duplicate, which can occur for messages that the host does not deduplicate.
       if (this.items.get(`${agent}/${message.id}`) !== undefined) continue;
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
@@ -224,6 +225,7 @@ export class Workload implements Lifecycle {
       if (item === undefined) continue;
       this.items.setInputKey(item, inputKey);
       if (options?.name === undefined) continue;
+      // Store the chosen id with the data's checksum, which reveals when the id is reused with other data.
       item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum: inputKey!.split(' ')[1]! };
     }
     if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
@@ -247,8 +249,8 @@ export class Workload implements Lifecycle {
     if (priority !== undefined) item.record.priority = priority;
     if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
     if (attributes !== undefined) setAttributes(item, attributes, out);
-    // An id that the sender chose (`name`) can be reused once its message has expired. `restart` is a salt for idempotency keys,
-    // which keeps the steps of the old and the new message from sharing them.
+    // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
+    // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
     if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
@@ -295,8 +297,9 @@ export class Workload implements Lifecycle {
   requeue(item: Item): void {
     const { record } = item;
     if (record.wait === 'approval') record.wait = undefined;
-    // The agent's `order` option has changed, so another item is ahead of it.
+    // Another item can be ahead of it if the agent's `order` option has changed.
     if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return;
+    // An item that was running during a crash is a suspect, and is started outside its queue.
     if (record.crashes !== undefined) this.suspects.add(item);
     else if (record.compensating === true) this.queueFor(item).queueCompensation(item.key);
     else if (record.wait === 'resumed') this.queueFor(item).resume(item.key);
@@ -347,6 +350,7 @@ export class Workload implements Lifecycle {
   #forward(agent: string, message: FlowMessage, { resultId, options }: Route, now: Millis, out: ColdEffects): boolean {
     if (this.partition === undefined) return false;
     const { type, data, id } = message;
+    // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
     const place = placementAgent(this.lines.get(agent)!.agent, type, data);
     const to = this.#remotePartition(agent, readOrderingKey(this.contracts.get(type)!, data), id, place);
     if (to === undefined) return false;
@@ -421,6 +425,7 @@ export class Workload implements Lifecycle {
     const list = caller.takeStaged(at);
     if (!this.offers(agent, type)) {
       const error = handlerFailure(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
+      // With `mayReassign`, the broker (the system agent that picks a shard) offers the request to the other shards.
       return this.endOperation(caller, operation, { error: { ...error, fields: { mayReassign: true } } }, out);
     }
     const loop = this.calls.isRecursive(caller, agent) ? this.#countLoop(correlation, type, agent, now) : null;
@@ -455,6 +460,7 @@ export class Workload implements Lifecycle {
       if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;
       if (openCallee === undefined) callee.record.deferred = true;
       else this.recovery.adopt(openCallee, context, out);
+      // A callee that cannot start yet keeps its message only on disk.
       if (openCallee === undefined && listIndex >= concurrency) callee.message = null;
       this.items.save(callee);
       this.calls.add(callee);
@@ -542,8 +548,9 @@ export class Workload implements Lifecycle {
   }
 
   /**
-   * Detaches a callee from its caller. If the callee has started, both record the link (`owner`, `leftIn` and a `left` log
-   * entry), so that a repeated call can continue it.
+   * Detaches a callee from its caller. Unless the callee is still deferred, both remember each other, so that a repeated call can
+   * continue it. The callee gets an `owner`. The caller gets a `left` entry in its step log, and `leftIn` lists the other
+   * partitions that have such callees.
    */
   #detachCallee(caller: Item, callee: Item, out: Effects): void {
     const { record, id } = callee;
@@ -634,6 +641,8 @@ export class Workload implements Lifecycle {
     const item = this.items.add(agent, message, contract, now, out);
     const { perKey, isMetered } = this.queueFor(item).agent;
     linkMessage(given, message, out);
+    // Metered agents (such as coding agents) and calls to other fleets keep their own copy of a user's data. Index that for
+    // erasure.
     if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) linkToUser(message.user, 'agent', agent, out);
     if (perKey !== undefined) item.record.limitKey = hashLimitKey(perKey, message);
     return item;
