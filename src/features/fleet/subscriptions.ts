@@ -27,8 +27,8 @@ export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output
  * An output in the log. Outputs are numbered consecutively, so a gap normally means that the consumer has missed outputs that
  * expired. But erasure leaves gaps too, which are harmless.
  *
- * The output after such a gap has `follows`, the number that the consumer's cursor must have. That is the number of the previous
- * stored output or, if there is none, of the last expired one.
+ * In a page with gaps, each output has `follows`: the number that the consumer's cursor must have reached for no expired output
+ * to have been missed. Without `follows`, that is the output's own number minus one.
  */
 export type LoggedOutput = FlowOutput & { readonly follows?: number };
 
