@@ -41,7 +41,7 @@ const OUTPUT_CONCURRENCY = 8;
 
 /** What `fleet()` adds to a flow. */
 export interface FlowInternals {
-  /** The fleet's name. If it is set, a message that must pass the policy gate names the agent that emitted it as its source. */
+  /** The fleet's name. If it is set, the policy gate sees the emitting agent as the source of a message. */
   readonly fleet?: string | undefined;
   /** Returns the members to add to a handler's context or to replace in it. */
   readonly extendContext?: FlowServices['extendContext'];
@@ -53,7 +53,10 @@ export interface FlowInternals {
   readonly partition?: PartitionOptions | undefined;
   /** The machine's clock. A simulation has none. */
   readonly wallClock?: (() => number) | undefined;
-  /** In a cluster: whether the reservations of all nodes fit under this budget of an agent, or of the whole flow. */
+  /**
+   * In a cluster: whether the reservations of all nodes fit under `limit`. `agentName` is `WHOLE` for the budget of the whole
+   * flow.
+   */
   readonly confirmReservation?: ((agentName: string, limit: Budget) => Promise<boolean>) | undefined;
   /**
    * In a cluster: whether this node still holds the partition. Checked before a handler or an operation starts. Once it is false,
@@ -111,7 +114,8 @@ export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
 };
 
 /**
- * Checks a flow and describes it, without I/O. `address` is that of its host. Options that belong to the host are ignored.
+ * Validates a flow's definition and builds its description, without I/O. `address` is the address of the flow's host. Options
+ * that belong to the host are ignored.
  *
  * @throws InvalidOptionError for an invalid option, and CannotStart if the agents' contracts do not connect.
  */
@@ -133,6 +137,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
   const problems = [...findPlanProblems(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
+  // Without a fleet, a contract that several agents offer is an error.
   if (fleet === undefined) problems.push(...[...offerersByType(plan.agents)].flatMap((offer) => findAmbiguity(...offer) ?? []));
   if (problems.length > 0)
     throw new CannotStart({
@@ -141,6 +146,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
       details: problems,
       next: 'list each contract in the outputs of its producer and the inputs of its consumer',
     });
+  // Lets the actor tell a reload from its first load. After a reload, the handlers that were running did not crash the process.
   let hasLoaded = false;
   const actorOptions: FlowActorOptions = {
     ...plan,
@@ -229,8 +235,8 @@ function fairShare(demands: readonly number[], total: number): number {
 }
 
 /**
- * Completes the agents' plans with the system outputs, a halt scope and a cap on concurrency, and adds the system agent for
- * outputs.
+ * Completes each agent's plan with the system outputs, a halt scope and a cap on concurrency. Also adds a system agent, in whose
+ * queue outputs wait for approval.
  */
 function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
   const share = fairShare(
@@ -239,13 +245,13 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
   );
   const planned = agents.map(({ plan, run }) => {
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
-    // Add a halt scope for this agent of this flow, so that a halt of `agent:<flow>/<agent>` stops it. Skip it if the name is no
-    // valid scope, or the agent already has `SCOPES_MAX` scopes.
+    // Give each agent a halt scope of its own, so that a halt can stop it in this flow only. Skip that if the name is not a valid
+    // scope, or the agent already has `SCOPES_MAX` scopes.
     const ownScope = `agent/${fleet}:${plan.name}`;
     const scopes = isHaltScope(ownScope) && plan.scopes.length < SCOPES_MAX ? [ownScope, ...plan.scopes] : plan.scopes;
     return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
   });
-  // Outputs that need approval wait in the queue of this system agent. Its handler is empty, and the actor publishes an output
-  // once the handler was allowed to run for it.
+  // The handler is empty, because it only serves to pass the policy gate. Once it has been allowed to run for an output, the
+  // actor publishes that output.
   return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
 }

@@ -5,7 +5,10 @@
  * between, so that parallel branches start their next operations in the same order in every run.
  *
  * Each operation has a position `at` in the log. Compensations, the undo functions of `ctx.onAbort`, have positions from
- * `COMPENSATIONS` on. A `void` operation in the log has to start again.
+ * `COMPENSATIONS` on. Besides `begun` and `ended`, a logged operation can have these states:
+ * - `paused`: it waits for its next attempt or for a budget. It becomes `due` when that wait is over.
+ * - `void`: it has to start again.
+ * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
  *
  * I/O outside steps can make parallel branches start their operations in another order than before. Three helpers deal with
  * parallel code:
@@ -38,11 +41,12 @@ import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
 import { WaitPromise } from './wait-promise.ts';
 
+/** How many of a suspended run's waits are listed in the ledger. */
 const AUDITED_WAITS_MAX = 8;
 /**
- * How long a stored result is held back while other branches of the handler may still be in I/O outside steps. `forEarlierResult`
- * waits for the operation of an earlier result to start. `forNamesake` waits in case a second operation with the same name
- * starts.
+ * How long a stored result is held back while other branches of the handler may still be in I/O outside steps.
+ * - `forEarlierResult`: an earlier result in the log belongs to an operation that the handler has not started yet.
+ * - `forNamesake`: a second operation with the same name may still start, and the result could belong to either.
  */
 const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
 
@@ -63,7 +67,9 @@ export interface StepLink {
 /** How a run ended. `lost` means that its requests could not be stored. */
 export type RunEnd =
   | { readonly is: 'returned'; readonly value: unknown }
-  /** `failed` is the step or call whose failure the handler did not deal with. */
+  /**
+   * `failed` is the step or call whose failure the handler did not catch. `isMismatch`: the handler does not match the step log.
+   */
   | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
   | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
@@ -100,17 +106,20 @@ export class Execution {
    * as the cause.
    */
   #lastFailures: EndedEntry[] = [];
-  /** Set by `replay`: the handler's operations then return only stored results, and start nothing. */
+  /**
+   * Set by `replay`, which runs the handler only to catch up with the log. Its operations then return stored results and start
+   * nothing.
+   */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
   readonly #order = new OperationOrder(this.log, this.started);
   readonly #signals: SignalWaits;
   /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
   #inputs: BranchInputs | undefined;
-  /** New steps and calls that must wait until all stored ones have been checked for swapped inputs. */
+  /** New steps and calls whose start is delayed until the stored operations have been checked for swapped inputs. */
   readonly #heldBack: StartedOperation[] = [];
   /** For each reason to hold back results: a function that cancels its timer, or null once the timer has expired. */
   readonly #holdBackTimers = new Map<keyof typeof HOLD_BACK_MS, (() => void) | null>();
-  /** The open operations that only their name identifies. */
+  /** The open operations that have no `Promise.all` branch label, so that only their name identifies them. */
   readonly #unlabelled = new Set<StartedOperation>();
   #openCount = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
@@ -155,6 +164,7 @@ export class Execution {
     return [...this.log.undelivered.keys()].some((at) => at < COMPENSATIONS && !this.started.has(at));
   }
 
+  /** Adds an entry to the step log and reacts to it. A `returned` entry means that a wait has given its signal back. */
   readonly receive = (entry: StepEntry): void => {
     this.log.add(entry);
     if (this.started.size === 0) return;
@@ -230,8 +240,10 @@ export class Execution {
   }
 
   /**
-   * Starts the handler's next operation, or the compensation at the position `compensation`. `begin` is called unless the log
-   * already has the operation. `subject` is the function of a step, or the data of a call.
+   * Starts the handler's next operation, and returns the promise that the handler awaits.
+   * - `begin` performs the operation. It is not called if the log already has the operation.
+   * - `subject` is the function of a step or the data of a call. It is checked for swapped inputs.
+   * - `compensation` is set only for a compensation, and is its position in the log.
    */
   start(
     kind: OperationKind,
@@ -278,7 +290,7 @@ export class Execution {
       reject: reject!,
       state: 'open',
     };
-    // Assign through a variable: V8 allocates a function literal that is assigned directly to a property in the old generation,
+    // Do not assign the arrow function directly to the property. V8 would then allocate it in the old generation of the heap,
     // where it would keep the whole run alive.
     const onAwait = (): void => this.#noteAwaited(started);
     if (promise instanceof WaitPromise) promise.onAwait = onAwait;
@@ -345,13 +357,13 @@ export class Execution {
       error: asFinal(error as Error),
       failed: failed && { ...operationIdentity(failed), is: 'ended' },
     };
-    // If the run has already ended with an ordinary error that is not reported yet, replace that error. Otherwise a retry would
+    // The run may have just ended with a retryable error that is not reported yet. Replace that error, because a retry would
     // repeat a step that has already run.
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
     this.#stop(end);
   };
 
-  /** Ends the attempt with an error that the handler cannot catch. */
+  /** Ends the run with an error that the handler cannot catch. Unlike `fail`, this allows another attempt. */
   failAttempt(error: Error): void {
     this.#stop({ is: 'threw', error });
   }
@@ -402,10 +414,7 @@ export class Execution {
     this.#holdBackTimers.delete('forEarlierResult');
   }
 
-  /**
-   * Performs an operation that has no stored result. A signal wait first takes back matching signals from waits that lost a race,
-   * which can require the handler to run again from the top (`restarts`).
-   */
+  /** Performs an operation that has no stored result. */
   #begin(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
@@ -414,19 +423,25 @@ export class Execution {
       this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
       if (this.isOver) return;
     }
+    // A signal wait first takes back matching signals from waits that lost a race. The handler may then have to run again from
+    // the top, and `restarts` says whether that happens before or after this wait has begun.
     const restarts = kind === 'signal' ? this.#signals.reclaimSpares(started.name) : null;
     const logged = this.log.operations.get(at);
     const loggedBefore = logged?.kind === kind && logged.name === started.name ? logged : undefined;
     const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
     started.inputs = undefined;
     if (inputs !== undefined) {
+      // Store the hashes of the operation's inputs before it starts, so that a replay can detect swapped branches.
       const announced = this.send({ do: 'announce', ...operationIdentity(started), inputs });
       this.hold(announced.then(() => (this.isOver ? undefined : begin()))).catch(this.fail);
     } else if (restarts !== 'before') this.hold(begin()).catch(this.fail);
     if (restarts !== null) this.#restart(started);
   }
 
-  /** Runs the handler again from the top, so that it no longer sees a signal that was taken back from one of its waits. */
+  /**
+   * Runs the handler again from the top, so that it no longer sees a signal that was taken back from one of its waits. `seen: -1`
+   * tells the actor to start that run at once.
+   */
   #restart(wait: Operation): void {
     this.isSpoiled = true;
     this.#stop({ is: 'suspended', outcome: { waiting: [operationIdentity(wait)], seen: -1 } });
@@ -440,8 +455,8 @@ export class Execution {
   }
 
   /**
-   * Fails the run if parallel branches have swapped their inputs. `isMismatch` is not set, because retrying a dead letter with
-   * that flag restarts it from the top, which would repeat the finished steps.
+   * Fails the run if parallel branches have swapped their inputs. This does not set `isMismatch`: a retry of the dead letter
+   * would then start from the top and repeat the finished steps.
    */
   #failIfSwapped(started: StartedOperation, swap: Swap | null): void {
     if (swap === null) return;
@@ -529,9 +544,10 @@ export class Execution {
   }
 
   /**
-   * Tells the actor which failures ended the attempt, and returns whether there were any. The next attempt runs failed steps
-   * again, unless the handler has acted on their failure. Failed calls, and steps that must not be retried, start again only if
-   * the dead letter is retried.
+   * Tells the actor which failed operations ended the attempt, and returns whether there were any. Failures that the handler has
+   * acted on are left out. There are two requests:
+   * - `forget`, for a step that may be retried: the next attempt runs it again.
+   * - `blame`, for a failed call or a step that must not be retried: the failure stays stored until the dead letter is retried.
    */
   #reportFailures(): boolean {
     const failures = this.#lastFailures.splice(0);

@@ -106,6 +106,7 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
     // The stack starts with the error message. Shorten the message first, or a long message would leave no room for the frames.
     if (typeof thrown.stack === 'string')
       stored.stack = truncate(thrown.stack.replace(thrown.message, (text) => truncate(text, 1000)));
+    // An `AggregateError` without a cause uses its last error instead.
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
     if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
     const waitMs = requestedWaitMs(thrown) ?? stored.cause?.retryAfterMs;

@@ -40,7 +40,7 @@ export interface ResultOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The options of `retry`. With either option, finished steps run again, under new idempotency keys. */
+/** The options of `retry`. Either option makes finished steps run again, under new idempotency keys. */
 export interface RetryOptions {
   /** Starts the message again from the top. Default: false. */
   readonly restart?: boolean;
@@ -99,9 +99,11 @@ export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]
   /** Called once for each message that a policy holds for approval. */
   readonly onApproval?: (request: ApprovalRequest) => void;
   /**
-   * Called if the flow stops for good, after which pending and later calls reject. If this callback is set, a full disk also
-   * stops the flow. If it is not set, a full disk only makes calls reject until there is space again, and a failure that stops
-   * the flow becomes a process warning.
+   * Called if the flow stops for good, after which pending and later calls reject. Without this callback, such a failure becomes
+   * a process warning.
+   *
+   * The callback also changes what a full disk does. With it, the flow stops. Without it, calls reject until there is space
+   * again.
    */
   readonly onFailed?: (error: Error) => void;
 }
@@ -166,8 +168,9 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   deadLetters(): Promise<readonly own.DeadLetter[]>;
   /**
    * Retries the dead letter with this key, only for the agent that failed on it. The handler continues at the failed step, with
-   * the same idempotency keys. It starts from the top instead if an earlier release of Skein stored the dead letter, or if the
-   * message failed because the handler did not match its stored steps and it still does not.
+   * the same idempotency keys. In two cases it starts from the top instead:
+   * - An earlier release of Skein stored the dead letter.
+   * - The message failed because the handler did not match its stored steps, and the handler still does not match them.
    */
   retry(letter: string, options?: RetryOptions): Promise<void>;
   /** Rejects new inputs, starts no more handlers, lets the running ones finish, and closes the flow. */

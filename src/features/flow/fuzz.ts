@@ -139,6 +139,7 @@ async function runSequence(
   const outcomes: Json[] = [];
   for (const message of sequence) {
     const signal = AbortSignal.timeout(Math.ceil(Math.min(agent.plan.timeoutMs, TIMER_MS_MAX)));
+    // `dry` lets steps run although there is no host to store their results.
     const io = { idempotencyKey: message.id, signal, dry: true };
     try {
       // oxlint-disable-next-line no-await-in-loop -- it remembers

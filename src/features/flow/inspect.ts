@@ -24,7 +24,7 @@ export interface FlowSnapshot {
   readonly name: string;
   /** The id of the process that has the flow open, or null if none has. */
   readonly pid: number | null;
-  /** Null if no halt covers it, or if it is not running. */
+  /** The halt that covers the flow. Null if there is none, or if the flow is not running. */
   readonly halt: FlowHalt | null;
   /** The time of the last commit, on the host's clock. */
   readonly asOf: number;
@@ -80,10 +80,7 @@ function storePath(home: string, name: string): string {
 /** When a canary decision takes effect: at once (`live`), or when the flow is next opened (`noted`). */
 export type CanaryDecisionEffect = 'live' | 'noted';
 
-/**
- * Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. It first asks the running host.
- * `askHost` returns a string if no host answers, and the decision is then written to the canary's record in the table `release`.
- */
+/** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
 export async function decideEdition(
   home: string,
   name: string,
@@ -94,6 +91,7 @@ export async function decideEdition(
   const nextCommand = `skein flow show ${name}`;
   const store = storePath(home, name);
   const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
+  // A string means that no host has answered. The decision is then written to the canary's record in the store.
   if (typeof answer !== 'string')
     return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], nextCommand);
   try {

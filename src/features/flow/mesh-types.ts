@@ -37,8 +37,8 @@ export interface ActOptions extends MemberSelector {
    */
   readonly local?: boolean;
   /**
-   * From 0 (background) to 3 (critical). An action with a priority obeys the mesh's circuit breakers, and its degraded modes,
-   * which restrict actions while many members are unhealthy. Default: the action ignores both.
+   * From 0 (background) to 3 (critical). An action with a priority obeys the mesh's circuit breakers and degraded modes. A
+   * degraded mode restricts actions while many members are unhealthy. Default: the action ignores both.
    */
   readonly priority?: 0 | 1 | 2 | 3;
   /**

@@ -9,29 +9,30 @@ import type { ApprovalDecision, Attributes, MessageWait, StoredError } from './c
 
 export type MessagePhase = 'delayed' | 'queued' | 'running' | 'waiting' | 'completed' | 'failed' | 'cancelled';
 
-/**
- * The state of one message at one agent. It can be serialized as JSON. `name` is the id that the sender chose, and `checksum` is
- * that of the data. `batches` counts the batches of chunks in the stream that the handler writes. `isOffered` says that the agent
- * can be called with this contract, and `isResuming` that a retried dead letter has not started again yet.
- */
+/** The state of one message at one agent, called a part of the message. It can be serialized as JSON. */
 export interface MessagePart {
   readonly id: string;
   readonly agent: string;
   /** Null for a finished message of which only the result is kept. */
   readonly type: string | null;
   readonly state: MessagePhase;
+  /** Whether the agent can be called with the message's contract. */
   readonly isOffered: boolean;
   readonly waitsFor: readonly MessageWait[];
   /** False if this record only points to another partition, which handles the message and has the details. */
   readonly isComplete: boolean;
   /** The partition that has its stream and its waits. */
   readonly partition?: number | undefined;
+  /** The id that the sender chose. */
   readonly name?: string | undefined;
+  /** The checksum of the message's data. */
   readonly checksum?: string | undefined;
   readonly attributes?: Attributes | undefined;
   readonly status?: Json | undefined;
+  /** The number of chunk batches in the stream that the handler writes. */
   readonly batches?: number | undefined;
   readonly error?: StoredError | undefined;
+  /** Whether it is a retried dead letter that has not started again yet. */
   readonly isResuming?: boolean;
 }
 
@@ -77,8 +78,8 @@ export interface MessageAccess {
 export type SingleRequest = Exclude<keyof MessageAccess, 'read'>;
 
 /**
- * A call from another process. A `read` is a long poll with the id `poll`. `replaces` is the id of an earlier poll whose cursors
- * this poll takes over, so that the earlier poll ends at once.
+ * A call from another process. A `read` is a long poll, and `poll` is its id. `replaces` names an earlier poll: the new poll
+ * takes over its cursors, and the earlier one ends at once.
  */
 export type AccessRequest = { readonly op: 'message' } & (
   | { readonly method: SingleRequest; readonly args: readonly unknown[] }
@@ -96,8 +97,8 @@ export class StopToken {
   readonly #waiters = new Set<() => void>();
 
   /**
-   * Adds a wake-up function to the set `wakeUps`, through which the caller's data source can end the wait. Resolves when that
-   * function is called, or on `stop`.
+   * Waits until `stop` is called or the data source has news. The source signals that by calling the functions in `wakeUps`, to
+   * which this method adds one.
    */
   wait(wakeUps: Set<() => void>): Promise<void> {
     return new Promise((resolve) => {

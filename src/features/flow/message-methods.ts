@@ -14,7 +14,9 @@ import type { MessageStream, StreamOptions } from './stream-events.ts';
 import { openStream, unknownMessage } from './stream-reader.ts';
 import { encodeValue } from './values.ts';
 
-/** In order of precedence: a message that several agents receive has the first of these states that it has at any agent. */
+/**
+ * The states in order of precedence. If a message has different states at several agents, the earliest in this list is reported.
+ */
 const PHASES: readonly MessagePhase[] = ['running', 'waiting', 'queued', 'delayed', 'failed', 'cancelled', 'completed'];
 const FIND_LIMIT = 50;
 const FIND_SCAN_MAX = 2_000;
@@ -26,7 +28,10 @@ export interface MessageInfo {
   readonly id: string;
   /** The id that its sender chose, if any. */
   readonly name?: string;
-  /** The type of its contract. Null once the message has ended, unless it has a chosen id, attributes, a status or a stream. */
+  /**
+   * The type of its contract. After the message has ended, the type is kept only if the message has a chosen id, attributes, a
+   * status or a stream. Otherwise it is null.
+   */
   readonly type: string | null;
   /** `failed`: it became a dead letter. */
   readonly state: MessagePhase;
@@ -135,9 +140,9 @@ export function messageMethods(
 }
 
 /**
- * Calls `use` with the id that Skein assigned to a message. `given` may instead be an id that the sender chose, which can have
- * the same format. So if `use(given)` finds nothing, `resolve` looks `given` up as a chosen id, and `use` is called again with
- * the result. `resolve` returns null for an unknown id.
+ * Calls `use` with the id of a message. `given` is either the id that Skein assigned or one that the sender chose, and the two
+ * can have the same format. It is tried as it is first. If that finds nothing, `resolve` maps it from a chosen id to the assigned
+ * id, and `use` is called again. `resolve` returns null for an unknown id.
  */
 export async function withMessageId<T>(
   given: string,
@@ -160,8 +165,8 @@ function aText(min: number, max: number): ReturnType<typeof is.rule> {
 }
 
 /**
- * Merges the states of a message at each of its agents (its parts). The agent that can be called with the contract takes
- * precedence.
+ * Merges the states of a message at each of its agents (its parts). Where they differ, the values of the agent that can be called
+ * with the message's contract take precedence.
  */
 function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
   const parts = given.toSorted((a, b) => Number(b.isOffered) - Number(a.isOffered));
@@ -203,6 +208,7 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
   let next = cursor ?? null;
   for (let scanned = 0; messages.length < limit && scanned < FIND_SCAN_MAX;) {
     const count = limit - messages.length;
+    // A position has the form `<time>/<id>/<agent>`. `~` sorts after every agent name, so this skips the rest of that message.
     const after = next === null ? '' : `${next.slice(0, 13)}/${next.slice(13)}/~`;
     // oxlint-disable-next-line no-await-in-loop -- page by page
     const positions = await access.search({ name, value, after, limit: count });

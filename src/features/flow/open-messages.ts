@@ -59,8 +59,8 @@ export interface OpenMessagesChecked {
 type Services = Pick<RunIo, 'extendContext' | 'systemOutputs'>;
 
 /**
- * Checks every open (unfinished) message. `hasAllAgents` says that `agents` is the flow's complete list. A message for any other
- * agent then counts as a failure, because it would keep the flow from opening. Otherwise such a message is skipped.
+ * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.
+ * If true, the message counts as a failure, because it would keep the flow from opening. If false, it is skipped.
  */
 export async function checkOpenMessages(
   store: OpenMessageStore,
@@ -74,6 +74,7 @@ export async function checkOpenMessages(
   for await (const { key, value } of scanTable(store, ITEM_TABLE, '')) {
     const record = value as unknown as ItemRecord;
     const agent = known.get(record.agent);
+    // `remote` marks a placeholder for a message that another partition handles.
     if (isSystemAgent(record.agent) || record.remote !== undefined || (agent === undefined && !hasAllAgents)) continue;
     open += 1;
     const error = await findProblem(store, key, record, agent, services);
@@ -136,15 +137,18 @@ async function findProblem(
 async function readPayload(store: RecordReader, key: string, record: ItemRecord, { plan }: Agent): Promise<AgentPayload | null> {
   const stored = await readMessage(store, key);
   if (stored === undefined) return null;
+  // `edition` is a canary version. `named`, `restart` and `repeat` determine the idempotency keys of the steps.
   const { now = record.from, run = 1, edition, named, restart, repeat } = record;
   const lane = plan.order === 'all' ? 'all' : record.orderingKey;
   let state: Json[] = [];
+  // Look for the state under its current key, and then under the key that an older record format used.
   for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane)))
     // oxlint-disable-next-line no-await-in-loop -- the second is rarely needed
     if (state.length === 0) state = await readValues(store, STATE_TABLE, statePrefix(owner));
   const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat }).filter(
     ([, one]) => one !== undefined,
   );
+  // `unlisted` counts the failed attempts that were dropped from `tries`.
   const attempt = record.tries.length + (record.unlisted ?? 0) + 1;
   const steps = await readSteps(store, key);
   return {

@@ -86,8 +86,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
   given: FlowOptions<O>,
   internals: FlowInternals & HostInternals,
 ): Promise<Flow<O[number]>> {
-  // Earlier releases passed further options on to `openHost` without declaring them (`UNDECLARED`). They are still accepted, and
-  // `openHost` checks them.
+  // `UNDECLARED` lists options that earlier releases passed on to `openHost` without declaring them. They are still accepted, and
+  // `openHost` validates them.
   checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
   const options = given as unknown as FlowOptions;
   const { name, slo, rules = [], onApproval } = options;
@@ -157,10 +157,12 @@ export async function openFlowWith<O extends readonly Contract[]>(
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
       activityScopes: agents.flatMap(({ name: agentName, scopes }) => [`agent/${agentName}`, ...scopes]),
+      // Whether a full disk only makes calls reject, instead of stopping the host.
       waitsForSpace: options.onFailed === undefined || (fleet !== undefined && backend === undefined),
       onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
       wrapGate(gate, home) {
-        // This is the first callback that knows the state directory, which is a temporary one if `home` is not set.
+        // The blob store is created here, because this is the first callback that knows the state directory. Without the option
+        // `home`, that directory is a temporary one.
         blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
         stateDirectory = home;
         return approvals.wrapGate(gate, home);

@@ -7,9 +7,12 @@
  * - `?3`: the operation began after such I/O, in code that the stack trace does not connect to the handler (`isHidden`). It is
  * the fourth operation with its name.
  * - `+3`: it is the fourth operation with its name, and follows an operation with a `?` label.
+ * - The empty string: any other operation.
  *
- * A turn is one stretch of handler code, until the microtasks are drained. An operation that starts outside a turn must have been
- * triggered by I/O.
+ * Labels with `?` or `+` are called numbered. A position is claimed once an operation of this run has taken it.
+ *
+ * A turn is here one stretch of handler code, until the microtasks are drained. An operation that starts outside a turn must have
+ * been triggered by I/O.
  */
 import { afterMicrotasks } from './call-sites.ts';
 import { isNumbered, type LoggedOperation, type Operation, type OperationKind, type StepLog } from './core/index.ts';
@@ -33,8 +36,10 @@ export class OperationOrder {
   readonly #counts = new Map<string, number>();
   /** The lowest position that no operation has taken. */
   #next = 0;
+  /** Set by the first `?` label. From then on, every operation outside `Promise.all` gets a numbered label. */
   #isNumbering = false;
   #isInTurn = false;
+  /** Whether the current turn was triggered by I/O outside steps. */
   #isInIoTurn = false;
   #unsteadyBranches: Set<string> | undefined;
 
@@ -86,8 +91,10 @@ export class OperationOrder {
   };
 
   /**
-   * The first unclaimed position that is stored with this label. Otherwise the next position, unless that belongs to another
-   * branch.
+   * The position of an operation in a `Promise.all` branch. In order of preference:
+   * 1. The first unclaimed position that is stored with this label.
+   * 2. The next position, if it is empty or has no label.
+   * 3. The first position that is neither claimed nor stored.
    */
   #findByBranch(branch: string): number {
     const { next } = this;
@@ -98,8 +105,8 @@ export class OperationOrder {
   }
 
   /**
-   * The position of an operation outside `Promise.all`. If the log has numbered labels, the operation is matched by its name and
-   * `count`.
+   * The position of an operation outside `Promise.all`. It is simply the next position, unless the operation is hidden or the log
+   * has numbered labels. Then it is matched by its name and by `count`, the number of earlier operations with that name.
    */
   #findByName(kind: OperationKind, name: string, count: number, isHidden: boolean): number {
     const { next } = this;

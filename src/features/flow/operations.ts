@@ -3,8 +3,8 @@
  * arguments, and then starts through `Execution`, which returns the stored result on a replay.
  *
  * `execution.start` takes a `begin` function, which only runs if no result is stored, and a `decode` function for the stored
- * result. `execution.send` sends a request to the flow actor. Arguments of a call go ahead in `stage` requests, because they may
- * not fit into one request.
+ * result. `execution.send` sends a request to the flow actor. The arguments of a call may not fit into one request, so they are
+ * sent first, in `stage` requests. `steps.admit` asks whether the budgets allow an operation to start.
  */
 import {
   canonicalJson,
@@ -61,15 +61,18 @@ const NO_OPTIONS: StepOptions = {};
 
 type WaitTiming = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
 
-/** The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank. */
+/**
+ * The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank, which lets a new wait
+ * take precedence over one that has lost a race.
+ */
 interface WaitGroup {
   readonly rank: number;
   open: StartedOperation[];
 }
 
 /**
- * A contract with a chosen receiver. Calling it forwards the handler's own message to the agent `to`, one of several that can be
- * called with the contract.
+ * A contract with a chosen receiver. When several agents can be called with a contract, `to` names the one to which the handler
+ * forwards its own message.
  */
 export interface AddressedContract extends Contract {
   readonly to?: string;
@@ -106,9 +109,11 @@ export class Operations {
   }
 
   /**
-   * Implements `ctx.patched`, which tells a handler whether to take a new code path. It returns true, and stores a marker, unless
-   * the message has already passed this point under the old code. `isRecorded` is set when a finished message is replayed: a
-   * missing marker then means the old path.
+   * Implements `ctx.patched`, which tells a handler whether to take a new code path.
+   * - If the step log has a marker for `name`, it returns true.
+   * - If the message has passed this point under the old code, it returns false. That is the case if the log continues beyond
+   * this point, or a finished message is being replayed (`isRecorded`).
+   * - Otherwise it stores a marker and returns true.
    */
   patched(name: string, isRecorded: boolean): boolean {
     const { execution } = this.#options;
@@ -119,6 +124,7 @@ export class Operations {
     this.#patches.set(name, isNew);
     if (!isNew) return false;
     const stored = execution.send({ do: 'patch', name });
+    // No step may start until the marker is durable.
     this.steps.barrier = stored;
     void stored.then(() => this.steps.barrier === stored && (this.steps.barrier = null));
     return true;
@@ -204,8 +210,9 @@ export class Operations {
   }
 
   /**
-   * Implements `ctx.authorize`. If a policy objects to the tool call (`flow.holds`) or the handler asks for approval, this calls
-   * the system agent for tools, which the policy gate must allow to start. Otherwise it only stores that the call was allowed.
+   * Implements `ctx.authorize`. A tool call needs a decision if a policy objects to it (`flow.holds`) or the handler asks for
+   * approval. It is then sent as a call to a system agent (`TOOL_TYPE`), so that the policy gate holds or denies it like any
+   * other message. Otherwise this only stores that the tool call was allowed.
    */
   authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
     const { execution, environment } = this.#options;
@@ -301,7 +308,8 @@ export class Operations {
     const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
-      // A repeated call skips the results that it already has, and continues the callees that had failed or were cancelled.
+      // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
+      // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined;
       const staged: Json[] = [];
       for (const [index, copy] of copies.entries()) {

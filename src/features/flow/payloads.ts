@@ -19,7 +19,10 @@ import { type Blobs, readBlobSync } from '../../runtime/embedded/blobs.ts';
 
 export { referencedBlob } from '../../core/protocol/index.ts';
 
-/** Above this size, the two disk flushes of a blob cost less than the copies in records, journal and memory. */
+/**
+ * Larger values go to a blob. Above this size, a blob's two disk flushes cost less than copying the value into records, the
+ * journal and memory.
+ */
 const INLINE_CHARS_MAX = 64 * 1024;
 /**
  * The inline limit for messages whose contract has `risk: 'gated'`, which the policy gate must read. The gate blocks while it
@@ -109,8 +112,8 @@ function unreadableError(description: string, error: unknown): StorageError {
 
 async function moveToBlob(blobs: Blobs, { value, what: description, contract }: Payload): Promise<Json> {
   const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
-  // The default of `idempotency` is `id`, which then means the message id and not a field. So keep a field `id` only if it is the
-  // ordering key.
+  // A contract's `idempotency` defaults to `id`, which means the message id and not a field of the data. So a field called `id`
+  // has to stay inline only if it is the ordering key.
   const fields = keys.filter((key) => key !== 'id' || contract?.orderingKey === 'id');
   if (contract?.user !== undefined) fields.push(contract.user);
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
@@ -167,7 +170,8 @@ function merge(moved: Fields, kept: Fields): Fields {
 /** Whether a message can carry the value in at most `charsMax` characters. */
 function fits(value: Json, charsMax: number, depth = 0): boolean {
   const least = charsAtLeast(value, charsMax, depth);
-  // Skip the exact check if the worst case fits: an escape takes 6 characters for one, and a number at most 25.
+  // Skip the exact check if even the worst case fits. In JSON, one character grows to at most 6 (an escape), and a number takes
+  // at most 25.
   return least <= charsMax && (least * 25 <= charsMax || JSON.stringify(value).length <= charsMax);
 }
 

@@ -30,8 +30,8 @@ export type Demand = (typeof DEMANDS)[number];
 const DEMANDS = ['lost', 'forwarded', 'heard', 'unknown', 'awaited'] as const;
 
 /**
- * Recording is slow, so each handler starts with an allowance (`probation`). Recording stops for good once the handler has
- * created this many promises without waiting for a signal.
+ * Recording is slow, so it stops for good once a handler has created this many promises, over all its runs, without waiting for a
+ * signal. `probation` holds what is left of this allowance.
  */
 const PROBATION_PROMISES = 2_000;
 const NEARBY_MAX = 8;
@@ -40,7 +40,10 @@ const COMBINATORS: ReadonlySet<unknown> = new Set(['race', 'any', 'all', 'allSet
 class PromiseNode {
   readonly graph: PromiseGraph;
   /**
-   * A `passive` promise comes from a `catch` or `finally`, which does not see the value. The value of a `root` is always wanted.
+   * - `root`: its value is always wanted.
+   * - `unknown`: it stands for code that was not recorded.
+   * - `manual`: user code holds its resolve function.
+   * - `passive`: it comes from a `catch` or `finally`, which does not see the value.
    */
   role: 'plain' | 'root' | 'unknown' | 'manual' | 'passive' = 'plain';
   readonly followers: PromiseNode[] = [];
@@ -56,11 +59,14 @@ class PromiseNode {
   isReaction = false;
   /** The number of results that the handler had received when this promise was created. */
   readonly madeAt: number;
-  /** The promise in whose executor, or for whose thenable, this promise was created. */
+  /**
+   * The enclosing promise. Either its executor created this promise, or this promise was created while it subscribed to a
+   * thenable.
+   */
   inside: PromiseNode | undefined;
   group: Group | undefined;
   nearby: Nearby | undefined;
-  /** The call of an async function that continues in this promise's job. */
+  /** For the promise of an `await`: the call of the async function that continues when this promise's job runs. */
   owner: Activation | undefined;
   watchers: Set<() => void> | undefined;
 
@@ -79,8 +85,8 @@ interface Group {
 }
 
 /**
- * A linked list of the manual promises that a callback may resolve, the latest first. `isLikely` marks one that was evidently
- * created to be resolved from outside.
+ * A linked list of the manual promises that a callback may resolve, the latest first. `isLikely` marks a strong candidate: it
+ * came from `Promise.withResolvers`, or the callback was registered inside its executor.
  */
 interface Nearby {
   readonly node: PromiseNode;
@@ -99,9 +105,10 @@ interface Activation {
 }
 
 /**
- * A microtask, or other synchronous code, of a recorded handler. `running` is the promise whose job it is. `adopter` is set while
- * that promise subscribes to a thenable. `combined` are the promises of `Promise.race`, `any`, `all` and `allSettled` that the
- * job has created.
+ * A microtask, or other synchronous code, of a recorded handler.
+ * - `running`: the promise whose job it is.
+ * - `adopter`: set if the job subscribes `running` to a thenable. It stands for the promise's resolve function.
+ * - `combined`: the promises that `Promise.race`, `any`, `all` and `allSettled` have created in this job.
  */
 interface Job {
   readonly graph: PromiseGraph;
@@ -115,6 +122,7 @@ interface Job {
 }
 
 // oxlint-disable-next-line typescript/no-extraneous-class -- it lets a subclass add a private field to any object
+/** Its constructor returns the given object, so a subclass installs its private fields on that object. */
 class Identity {
   constructor(target: object) {
     // oxlint-disable-next-line no-constructor-return -- see above
@@ -139,6 +147,7 @@ class PromiseTag extends Identity {
 }
 
 const probations = new WeakMap<object, { promises: number }>();
+/** The job that is running, or null while no recorded code runs. */
 let job: Job | null = null;
 const graphsOn = new Set<PromiseGraph>();
 let stopHooks: Function | undefined;
@@ -281,6 +290,7 @@ function demandAt({ role, graph, group, nearby }: PromiseNode, reached: Set<Prom
   for (let [each, count] = [nearby, 0]; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
     // A wrapper such as `p-limit` has resolved the manual promise with the wait itself. The callback then only does bookkeeping.
     if (each.node.isResolved && reached.has(each.node)) return 'forwarded';
+    // The callback counts as a listener if the latest manual promise is still wanted, and as a forwarder if a candidate is not.
     const isWanted = !each.node.isResolved && findEnds(each.node, reached).length > 0;
     if (isWanted && count === 0) return 'heard';
     if (!isWanted && !each.node.isImmediate && (each.isLikely || !each.node.isResolved)) return 'forwarded';
@@ -327,10 +337,12 @@ function onInit(promise: object, parent: object | undefined): void {
   const stack = syncStack(onInit);
   const [top, depth] = [stack[0], stack.length];
   if (top === undefined) return link(source, unknownNode(graph));
+  // A `Promise` constructor further down the stack means that this promise is created inside an executor.
   const executor = stack.findIndex((site, index) => index > 0 && isConstructor(site));
   if (executor > 0) node.inside = calls.get(depth - executor)?.node ?? node.inside;
   if (isBuiltIn(top)) return parent === undefined ? onBuiltInPromise(job, node, stack) : onThen(job, source, node, stack);
   const code = functionLocation(top);
+  // Find the recorded call that the top stack frame belongs to. It has either started in this job, or been resumed by it.
   const currentCall = [calls.get(depth), running?.owner].find(
     (call) => call !== undefined && (call.code ?? (parent === undefined || call.node.role === 'manual' ? '' : code)) === code,
   );
@@ -341,6 +353,7 @@ function onInit(promise: object, parent: object | undefined): void {
   } else if (source !== undefined && source === currentCall?.node) {
     node.isReaction = false; // `await` is wrapping a value that is not a plain promise
   } else {
+    // An `await`: the value goes to the promise that the async function returns.
     node.owner = currentCall === undefined || currentCall.node.isResolved ? { node: unknownNode(graph) } : currentCall;
     node.owner.code = code;
     link(source, node.owner.node);

@@ -2,10 +2,10 @@
  * Implements `ctx.write`, `setStatus` and `setAttributes` for one run (one call) of a handler. `ctx.write` appends a chunk to the
  * message's stream, which callers can read live.
  *
- * The stream is divided into parts. Each part belongs to one operation, such as a step, and has that operation's position `at` in
- * the step log. A write goes to the part of the running step or, outside steps, of the operation that ended last. If an operation
- * has to run again, readers are told to discard its part. The step log counts the writes outside steps in each part, so that a
- * replay skips them.
+ * The stream is divided into parts, so that readers can discard the chunks of an operation (such as a step) that has to run
+ * again. A part is identified by that operation's position `at` in the step log. A write inside a step goes to the part of that
+ * step. Any other write goes to the part of the operation that ended last, or to part -1 if none has. The step log counts those
+ * other writes for each part (`written`), so that a replay skips them.
  */
 import { InvalidOptionError, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import { type AttributeChanges, changeAttributes } from './attributes.ts';
@@ -28,8 +28,8 @@ export interface StepOutput {
 }
 
 /**
- * Finds or creates the message's `StreamWriter`, which is shared by its runs. The writer's `unstored` set has the steps that
- * succeeded, but whose result is not durable yet.
+ * Finds or creates the message's `StreamWriter`, which is shared by its runs. The writer's `unstored` set has the positions of
+ * successful steps whose results are not durable yet.
  */
 export interface WriterSource {
   find(): StreamWriter | undefined;
@@ -137,6 +137,7 @@ export class Publisher {
 
   #discard(at: number): void {
     this.#execution.log.written.delete(at);
+    // An entry without a chunk tells readers to discard the part. The null count removes the part from the step log.
     void this.#add({ entry: `[${at}]`, part: [at, null] });
   }
 

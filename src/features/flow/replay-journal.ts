@@ -42,8 +42,8 @@ async function lacksInput(history: History, query: CompletionQuery, start: numbe
 }
 
 /**
- * Reads the journal from `start`, tracking state and step logs, and yields the completions between `from` and `to`. The keys of
- * messages start with the agent's name.
+ * Reads the journal from `start`, and yields the completions between `from` and `to`. On the way, a `Recording` collects the
+ * states and step logs from which each handler's input is rebuilt. The key of a message starts with `<agent>/`.
  */
 async function* scan(
   history: History,
@@ -51,7 +51,10 @@ async function* scan(
   start: number,
 ): AsyncGenerator<Completion | null> {
   const isChosen = (key: string): boolean => agents.has(key.slice(0, key.indexOf('/')));
-  /** The records of running activities, which are written in an earlier commit than their outcome. */
+  /**
+   * The stored intents of the running activities, by key. An intent has the handler's payload, and is committed before the
+   * outcome.
+   */
   const runningActivities = new Map<string, string>();
   let recording = new Recording();
   let last = { incarnation: 0, sequence: 0, at: 0 };
@@ -73,6 +76,7 @@ async function* scan(
         Completion,
         'payload' | 'idempotencyKey'
       > | null;
+      // A compensating run only undoes finished steps.
       if (intent?.payload.compensating === true) continue;
       const payload = intent === null ? null : recording.rebuildInput(agent, intent.payload, outcome);
       yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };

@@ -2,9 +2,14 @@
  * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
  *
  * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
- * and calls, and `Publisher` implements streaming. `flow` is undefined when there is no host, as in a replay or a fuzz test.
- * `says` and `said` are the output contracts and the emitted messages. `say`, `memory` and `remember` are older names of `emit`,
- * `state` and `setState`.
+ * and calls, and `Publisher` implements streaming. `says` and `said` are the output contracts and the emitted messages. `say`,
+ * `memory` and `remember` are older names of `emit`, `state` and `setState`.
+ *
+ * Some runs are special:
+ * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored result run only if `io.dry` is
+ * set.
+ * - `payload.compensating`: the run only undoes finished steps, with the functions that `ctx.onAbort` registered.
+ * - `io.isCheck`: the run only tests whether the handler's code still matches the stored steps.
  */
 import { randomBytes } from 'node:crypto';
 import {
@@ -51,10 +56,12 @@ import { NO_STATE, readState, stateChange, type StoredState } from './state-text
 import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
+/** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
 // A suspended handler stays in memory once its step log has this many entries; a shorter log is cheap to replay.
 const KEEP_IN_MEMORY_ENTRIES_MIN = 32;
-// Up to this many emitted messages always fit into an outcome; more may be staged (sent to the actor in advance).
+// Up to this many emitted messages always fit into an outcome. If there are more, those that do not fit are staged: sent to the
+// actor ahead of the outcome.
 const UNSTAGED_MAX = 2;
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
@@ -140,6 +147,8 @@ class HandlerRun implements SuspendedRun {
   #restoreTimeLimit: (() => void) | null = null;
 
   constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
+    // `requestKey` is set for a request that may go to several shards in turn. `restart` is a salt that gives a restarted message
+    // new keys.
     const key = payload.requestKey ?? io.idempotencyKey;
     const idempotencyKey = payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
     // An at-most-once handler must not be run again from the top, so it waits in memory.
@@ -197,7 +206,10 @@ class HandlerRun implements SuspendedRun {
     return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
   }
 
-  /** Continues the suspended handler where it left off. Returns undefined if it has to run again from the top. */
+  /**
+   * Continues the suspended handler where it left off. That is possible only in the very next run, with the same attempt and
+   * version. Otherwise it returns undefined, and the handler has to run again from the top.
+   */
   resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
     const { attempt, edition, run = 0 } = this.#payload;
     const isNext = payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
@@ -235,17 +247,22 @@ class HandlerRun implements SuspendedRun {
   }
 
   /**
-   * Replays the handler through its stored steps, so that it registers its compensations (the undo functions of `ctx.onAbort`),
-   * and then runs them. With `isCheck`, which tests new code against the stored steps, it only replays.
+   * Replays the handler through its stored steps, so that it registers its compensations, and then runs those. With `isCheck`, it
+   * only replays.
    */
   async #compensate(handler: () => unknown, cancelled: AbortController): Promise<void> {
     const { isCheck } = this.#environment.io;
     const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
+    // The handler threw before it had reached all its stored results, so some compensations may be missing.
     if (end?.is === 'threw' && this.#execution.isBehindStored) throw end.error;
     if (isCheck !== true) return this.#operations.compensate();
+    // A check fails on an error, unless that is a stored failure or the abort that ends the replay.
     if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
   }
 
+  /**
+   * Loads the state of the message's ordering key. In a run without a host, the payload carries it in `stateParts` or `memory`.
+   */
   async #readState(): Promise<unknown> {
     const { stateOf, formerStateOf, stateParts, memory } = this.#payload;
     const { flow, blobs } = this.#environment;
@@ -343,6 +360,7 @@ class HandlerRun implements SuspendedRun {
       runtime,
     } as Omit<AgentContext, 'signal'>;
     const ctx: AgentContext = withSignal(fields, signal);
+    // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;
     return extend === undefined
@@ -381,7 +399,8 @@ class HandlerRun implements SuspendedRun {
   }
 
   /**
-   * Implements `ctx.spend`. Outside steps, a replay repeats the calls of earlier runs, so the first `spends` calls are skipped.
+   * Implements `ctx.spend`. A replay repeats the calls outside steps that earlier runs have made. `payload.spends` counts those,
+   * and they are skipped so that nothing is charged twice.
    */
   #spend(report: SpendReport): void {
     const spend = acceptSpend(report);
@@ -397,7 +416,10 @@ class HandlerRun implements SuspendedRun {
     this.#environment.flow?.trace?.spend({ ...report, ...spend });
   }
 
-  /** The extra operations of a metered agent, which commits its state and spending while it runs (see `meter.ts`). */
+  /**
+   * The extra operations of a metered agent. Such an agent pays for long-running work that outlives an attempt, so it commits its
+   * state and spending (a `checkpoint`) while it runs. See `meter.ts`.
+   */
   #meter(): Meter {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
@@ -436,6 +458,7 @@ class HandlerRun implements SuspendedRun {
       const { type } = contract;
       // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
       const one = { type, data: staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract) };
+      // `held` marks an output that needs approval.
       emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
     }
     const count = emitted.length;
@@ -443,6 +466,7 @@ class HandlerRun implements SuspendedRun {
     if (io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX) {
       const parts = splitIntoParts(emitted as unknown as Json[]);
       emitted = parts.pop()!.part as unknown as Emitted[];
+      // The outcome carries a digest in place of the staged messages, so that a replay can still compare them.
       for (const { part } of parts) digest = sha256Hex(digest + canonicalJson(part));
       await Promise.all(
         parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)),

@@ -1,6 +1,6 @@
 /**
- * The dependencies of one run of a handler. `RunIo` is always given. `FlowServices` is given only within a running flow, and not
- * in a replay or a fuzz test.
+ * The dependencies of one run (one call) of a handler. `RunIo` is always given. `FlowServices` is given only within a running
+ * flow, and not in a run without a host, such as a replay or a fuzz test.
  */
 import type { Json, HighChurnMap } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
@@ -52,11 +52,12 @@ export interface FlowServices {
   readonly hasBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
-  /**
-   * In a cluster: whether the reservations of all nodes fit into the budgets, according to a read that starts after this call.
-   */
+  /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */
   readonly confirmReservation: (() => Promise<boolean>) | undefined;
-  /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
+  /**
+   * The results of this message's finished steps whose commit is not confirmed yet, by idempotency key. A later run sends them
+   * again instead of repeating the step. Null stands for `undefined`.
+   */
   readonly unstored: Pick<HighChurnMap<string, string | null>, 'get' | 'set' | 'delete'>;
   /** The handler as the last run left it, if it has stayed in memory. */
   readonly suspended: SuspendedRun | undefined;

@@ -60,8 +60,8 @@ export interface SendOptions extends DeliveryOptions {
 }
 
 /**
- * The last argument of `signal` and `cancel`, which the command socket uses. It is an object, so that the index passed by
- * `ids.map(flow.cancel)` is not taken for a person.
+ * The last argument of `signal` and `cancel`, with which the command socket names the person who made the request. It is an
+ * object and not a string, so that the array index in `ids.map(flow.cancel)` is not mistaken for a person.
  */
 export interface OnBehalf {
   readonly person?: string | undefined;
@@ -122,8 +122,8 @@ export function toSendOptions({ name, ...others }: InputOptions = {}): SendOptio
 }
 
 /**
- * The own id of the message whose sender chose the id `name`. Like every input's id in a cluster, it ends with the partition that
- * keeps its result.
+ * Derives a message's own id from the id `name` that its sender chose. The last two digits are the partition that keeps the
+ * result, as in the id of every input in a cluster.
  */
 export function deriveMessageId(name: string, partition = 0): Id {
   return (sha256Hex(`message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;

@@ -69,28 +69,31 @@ export class SignalWaits {
   }
 
   /**
-   * Call when the handler has started an operation. That shows that it has acted on the signal on trial, which is then no longer
-   * spare. `logged` is set if an earlier run started the operation too.
+   * Call when the handler has started an operation. This shows that it has acted on the signal on trial, so that signal is no
+   * longer spare. `logged` is set if an earlier run started the operation too.
    */
   noteStart({ kind, name }: StartedOperation, logged: LoggedOperation | undefined): void {
     if (this.#onTrial !== null) this.#spares.delete(this.#onTrial);
+    // If an earlier run began this same wait, it left the spare signals of this name where they are, so this run does too.
     if (kind !== 'signal' || logged === undefined || logged.state === 'void') return;
     for (const wait of this.#spares.keys()) if (wait.name === name) this.#spares.delete(wait);
   }
 
   /**
-   * Decides whether a wait receives the log entry that has ended it. If not, its signal is given back. `entry` is null for an
-   * error.
+   * Call when a log entry ends a wait. Returns true if the wait receives it, or gives the signal back and returns false. `entry`
+   * is null for an error.
    */
   accept(wait: StartedOperation, entry: EndedEntry | null): boolean {
     const reach = entry?.value !== undefined && this.#waits.has(wait) ? findReach(wait.promise) : null;
-    // If the log continues, an earlier run has delivered the signal, and may have acted on it.
+    // A lost wait gives its signal back, except during a replay: an earlier run has then delivered the signal, and may have acted
+    // on it.
     if (reach?.demand === 'lost' && !this.#execution.isBehindLog) {
       wait.state = 'dormant';
       this.#giveBack(wait, entry!, ['lost']);
       return false;
     }
     this.#waits.delete(wait);
+    // `isNamed` is false for a message that started under an older record format.
     if (reach === null || reach.demand === 'awaited' || (reach.demand === 'lost' && !this.#options.isNamed)) return true;
     const spare: Spare = { entry: entry!, demand: reach.demand };
     const markUsed = (): void => {
@@ -119,10 +122,12 @@ export class SignalWaits {
   }
 
   /**
-   * Takes back the spare signals of this name, because a new wait needs one. Returns null if the handler can continue. Otherwise
-   * the handler has to run again from the top, and the result says when: `after` the new wait has begun, or `before` it begins.
-   * `before` is used if this run's promises were not fully recorded, so that only a replay can tell whether the signals are
-   * spare.
+   * Takes back the spare signals of this name, because a new wait needs one. The result says whether the handler has to run again
+   * from the top:
+   * - `before`: yes, before the new wait begins. This run's promises were not fully recorded, so only a replay can tell whether
+   * the signals are spare.
+   * - `after`: yes, after the new wait has begun, because a signal was taken back.
+   * - null: no, it continues.
    */
   reclaimSpares(name: string): 'before' | 'after' | null {
     const { canRestart } = this.#execution;

@@ -2,10 +2,12 @@
  * Runs the steps (`ctx.step`) of one run (one call) of a handler: derives their idempotency keys, applies their retries, timeouts
  * and budget reservations, and stores their results.
  *
- * `execution` replays stored results and sends requests to the flow actor, and `publisher` handles what a step streams with
- * `ctx.write`. A note is a journal record from which a message's timeline shows a step that is still running. A compensation is
- * an undo step from `ctx.onAbort`. `payload.named` is false only for messages that started under an older record format, and
- * `payload.repeat` is a salt that changes the keys after a retry from a given step.
+ * - `execution` replays stored results and sends requests to the flow actor.
+ * - `publisher` handles what a step streams with `ctx.write`.
+ * - A *note* is a journal record about a running step. It lets the message's timeline show the step before it ends.
+ * - A *compensation* is an undo step from `ctx.onAbort`.
+ * - `payload.named` is false only for a message that started under an older record format, which numbered steps by position.
+ * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
@@ -144,8 +146,8 @@ export class StepRunner {
   }
 
   /**
-   * The idempotency key of a step. Counting by name keeps a key the same when other steps are added before it, or start in
-   * another order.
+   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch. The key therefore
+   * stays the same when other steps are added before it, or start in another order.
    */
   #keyFor(name: string, branch: string, compensation: number | undefined): string {
     const { idempotencyKey, payload, execution } = this.#options;
@@ -160,8 +162,8 @@ export class StepRunner {
   }
 
   /**
-   * Retries a step of a message that started under record version 2, where each attempt and each backoff is an operation of its
-   * own.
+   * Retries a step of a message that started under the older record format. There, each attempt and each backoff is a separate
+   * operation in the step log.
    */
   #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
     if (failures + 1 >= retry.triesMax) return this.#start({ ...plan, retry: { ...retry, triesMax: 1 } });
@@ -193,16 +195,15 @@ export class StepRunner {
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
-  /**
-   * Runs one attempt of a step, and sends its result, its error or a pause before the next attempt to the actor. If an earlier
-   * run has a result whose commit was not confirmed (`unstored`), that result is sent again and the step does not run.
-   */
+  /** Runs one attempt of a step. It then sends the actor the result, the error, or the pause before the next attempt. */
   async #attempt(plan: StepPlan, operation: Operation, logged: LoggedOperation | undefined): Promise<void> {
     const { execution, publisher } = this.#options;
     const environment = this.#options.environment();
     const { flow } = environment;
     const { idempotencyKey, retry } = plan;
     const description = resultName(plan.name);
+    // An earlier run may have finished the step without getting its commit confirmed. That result is sent again, and the step
+    // does not run.
     let result = flow?.unstored.get(idempotencyKey);
     let tookMs = 0;
     if (result === undefined) {
@@ -243,7 +244,8 @@ export class StepRunner {
       try {
         result = value === undefined ? null : JSON.stringify(encodeValue(value, description));
       } catch (error) {
-        return execution.fail(error, operation); // the step has succeeded, so the handler must not take it for failed
+        // The step's function succeeded, so the handler must not see this as a failed step.
+        return execution.fail(error, operation);
       }
       if (!publisher.endStep(output, true)) return execution.failAttempt(new Error('a later run has repeated this step'));
       flow?.unstored.set(idempotencyKey, result);

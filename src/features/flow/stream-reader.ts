@@ -60,9 +60,8 @@ async function* readEvents(
     let part = choosePart(id, await access.parts(id), agent);
     if (after !== undefined && part.isComplete && firstBatch > (part.batches ?? 0))
       throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
-    // `last` is the number of the last batch that was read. An empty page means that the message may have ended, so its state is
-    // looked up, and `checked` remembers `last`. If the message has ended but its remaining batches are missing twice in a row,
-    // the stream has expired.
+    // `last` is the number of the last batch that was read, and `checked` is the value of `last` at the previous empty page.
+    // After an empty page, the message's state is looked up, because it may have ended.
     for (let [last, checked] = [firstBatch - 1, -1]; ;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
@@ -80,6 +79,7 @@ async function* readEvents(
       part = choosePart(id, await access.parts(part.id), part.agent);
       const end = toEndEvent(part);
       if (end !== null && (part.batches ?? 0) <= last) return yield end;
+      // The message has ended, but its remaining batches were missing twice in a row, so the stream has expired.
       if (end !== null && hadEnded) throw unknownMessage(id);
       // oxlint-disable-next-line no-await-in-loop -- as above
       if (checked === last && !part.isComplete) await sleep(TRANSFER_MS);

@@ -22,7 +22,7 @@ interface Tail {
   /** The number of the newest batch. */
   last: number;
   isOpen: boolean;
-  /** The newest records, as the store has them. */
+  /** The newest batches, in their stored form. */
   readonly recent: string[];
   chars: number;
   readonly waiters: Set<() => void>;
@@ -84,6 +84,7 @@ export class StreamTails {
     const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
     const load = async (): Promise<void> => {
       const parts = (await this.#port.ask(FLOW_ACTOR, { ask: 'parts', id })) as readonly OpenPart[];
+      // `parts` are the unfinished items of the message. `remote` marks one that another partition handles.
       const part = parts.find((one) => one.agent === agent && one.remote === undefined);
       if (part === undefined) drop();
       else if ((part.view?.batches ?? 0) > tail.last) this.#skipTo(tail, part.view!.batches!);

@@ -19,15 +19,15 @@ const PAUSE_MS = 40;
 const BATCHES_PER_SECOND_MAX = 2_500;
 const [RETRY_MS, RETRY_MS_MAX] = [50, 2_000];
 
-/**
- * One thing that a handler has published. `entry` is the JSON text of a chunk, or of an instruction to discard chunks. `part` is
- * recorded in the step log, so that a replay skips the write: it has the position of the operation that the write belongs to, and
- * the number of writes so far (null if they are discarded).
- */
+/** One thing that a handler has published. `entry` is the JSON text of a chunk, or of an instruction to discard chunks. */
 export interface Published {
   readonly entry?: string;
   readonly status?: string;
   readonly attributes?: Attributes;
+  /**
+   * Recorded in the step log, so that a replay skips the write. `at` is the position of the operation that the write belongs to.
+   * `count` is the number of its writes so far, or null if they are discarded.
+   */
   readonly part?: readonly [at: number, count: number | null] | undefined;
 }
 

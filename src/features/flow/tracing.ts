@@ -39,8 +39,8 @@ export function traceSend<R extends { readonly id: string }>(
 /** The span of one run of a handler. */
 export class RunTrace {
   /**
-   * This span's trace context as a string. The actor stores it as the parent of the messages that the run emits or calls.
-   * Undefined if those messages can keep the trace context of the message being handled.
+   * This span's trace context as a string. The actor stores it as the parent of the messages that the run emits or calls. It is
+   * undefined if this span is not recorded and has a parent; those messages then inherit the parent's context.
    */
   readonly packed: string | undefined;
   readonly #span: Span;

@@ -19,9 +19,9 @@ const LOG_CHARACTERS_MAX = 6000;
 const PAGES_MAX = 2000;
 const GONE_STATUSES = [404, 410];
 /**
- * The quotas that the services report in the headers `x-ratelimit-<quota>remaining` and `x-ratelimit-<quota>reset`. The value is
- * the remaining amount at or below which the quota counts as exhausted. It is 10,000 for Linear's complexity points, because one
- * query can cost that much.
+ * The quotas that the services report, by their infix in the headers `x-ratelimit-<infix>remaining` and
+ * `x-ratelimit-<infix>reset`. After a rate limit response, a quota counts as exhausted if no more than the given amount remains.
+ * For Linear's complexity points that is 10,000, because one query can cost that much.
  */
 const QUOTAS = { '': 0, 'requests-': 0, 'endpoint-requests-': 0, 'complexity-': 10_000 };
 
@@ -261,6 +261,7 @@ function requestedWaitMs(headers: Headers, serverTimeMs: number, isLimited: bool
   for (const [quota, exhausted] of Object.entries(QUOTAS)) {
     const remaining = Number(headers.get(`x-ratelimit-${quota}remaining`) ?? NaN);
     const reset = Number(headers.get(`x-ratelimit-${quota}reset`) ?? NaN);
+    // GitHub's plain header gives the reset time in seconds, and Linear's headers give it in milliseconds.
     if (remaining <= (isLimited ? exhausted : 0)) waits.push((quota === '' ? reset * 1000 : reset) - serverTimeMs);
   }
   const known = waits.filter(Number.isFinite);

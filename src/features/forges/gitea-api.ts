@@ -19,7 +19,10 @@ export interface GiteaText {
   readonly updated_at: string;
 }
 
-/** The ids of an issue's edited comments, with 0 for its description. Null unless the repository is public. */
+/**
+ * The ids of an issue's edited comments, with 0 for its description. Null if that is unknown, because Gitea shows it only for a
+ * public repository.
+ */
 type Edits = ReadonlySet<number> | null;
 
 export class GiteaApi {
@@ -67,9 +70,11 @@ export class GiteaApi {
   }
 
   /**
-   * Reads every item of a paged list. `field` names the array if the response is an object. With `isOptional`, a 404 is an empty
-   * list. Gitea removes hidden items after paging, so a short page need not be the last, and the total in a header decides. Set
-   * `hasGaps` for a list that has no such total: it is read until a page is empty.
+   * Reads every item of a paged list. Gitea removes hidden items after paging, so a short page need not be the last. The total in
+   * the header `x-total-count` shows whether more follow.
+   * - `field`: the name of the array, if the response is an object.
+   * - `hasGaps`: the list has no usable total, so it is read until a page is empty.
+   * - `isOptional`: a 404 counts as an empty list.
    */
   async list<T>(path: string, options: { field?: string; hasGaps?: boolean; isOptional?: boolean } = {}): Promise<T[]> {
     const size = (this.#pageSize ??= await this.#readPageSize());
@@ -122,8 +127,9 @@ export class GiteaApi {
   }
 
   /**
-   * The accounts that may have edited an issue's description. If `edits` is known, that is nobody or one unknown account.
-   * Otherwise the API does not show whether it was edited, so this returns every other account with write access.
+   * The accounts that may have edited an issue's description.
+   * - If `edits` is known: nobody, or one unknown account, because Gitea does not name the editor.
+   * - Otherwise: every account with write access except the token's own, because any of them could have.
    */
   async descriptionEditors(edits: Edits): Promise<string[]> {
     if (edits !== null) return edits.has(0) ? [''] : [];

@@ -57,6 +57,7 @@ type Status = Readonly<Record<'context' | 'status' | 'description' | 'target_url
 export function openGitea(connection: Connection, server: string, repository: string): Omit<ForgeClient, 'gitEnvironment'> {
   const api = new GiteaApi(connection, server, repository);
   const caches = new Map<string, VersionCache<Pull>>();
+  // By pull request number: the head and base commits that Gitea reports as unmergeable, and since when.
   const unmergeable = new Map<number, { readonly commits: string; readonly sinceMs: number }>();
   const listOpen = (): Promise<Pull[]> => api.list('/pulls?state=open&sort=oldest');
   const isFromFork = ({ head, base }: Pull): boolean => head.repo_id !== base.repo_id;

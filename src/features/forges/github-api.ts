@@ -129,9 +129,10 @@ export class GitHubApi {
   }
 
   /**
-   * Lists the open issues or pull requests, each with its version. `key` names this poll in the accounting of the rate limit. A
-   * page costs one rate limit point as long as `selection` has at most one nested list. `relevant` returns the part of a node
-   * that its version is computed from, with the time of that part's latest change.
+   * Lists the open issues or pull requests, each with its version. A page costs one rate limit point as long as `selection` has
+   * at most one nested list.
+   * - `key` names this poll in the accounting of the rate limit.
+   * - `relevant` reduces a node to the fields that its version covers. Their `updatedAt` must be the time of their latest change.
    */
   async poll<Node extends { readonly updatedAt: string }>(
     key: string,

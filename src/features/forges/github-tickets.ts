@@ -86,6 +86,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       const events = await api.all(issue.id, 'Issue', EVENTS, issue.timelineItems);
       const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter((each) => ownKey(each) === undefined);
       const authors = await api.authors([issue, ...comments]);
+      // An event without a label is a change of the title.
       const renamers = events.filter((event) => event.label === undefined).map(({ actor }) => actorAccount(actor));
       return {
         id,

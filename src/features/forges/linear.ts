@@ -16,7 +16,10 @@ import type { ServiceClient, Tracker } from './types.ts';
 const OWN_ID_PREFIX = '5ce19c0d-e5ce-';
 const CLOSED_STATES = ['completed', 'canceled', 'duplicate'];
 const WRITES_REMEMBERED_MAX = 5000;
-/** How many recent comments a poll fetches. Skein writes two (a status and a question), so three include one by someone else. */
+/**
+ * How many recent comments a poll fetches. Skein writes at most two (a status and a question), so any three include one by
+ * someone else.
+ */
 const COMMENTS_POLLED = 3;
 
 const USER = '{ email app isMe }';
@@ -96,8 +99,8 @@ export function linearTickets(
 ): Tracker & ServiceClient {
   const client = new sdk.LinearGraphQLClient(url, { fetch: connection.fetch });
   /**
-   * By comment id: a hash of the text that Skein sent together with the text that Linear stored. Linear rewrites Markdown, so
-   * comparing the two texts directly would not recognise an unchanged comment.
+   * By comment id: a hash of the pair (text that Skein sent, text that Linear stored). It shows that a comment needs no update.
+   * Comparing the two texts would not, because Linear rewrites Markdown.
    */
   const writtenCommentHashes = new Map<string, string>();
   let isTeamKnown = false;
@@ -251,8 +254,9 @@ export function linearTickets(
 }
 
 /**
- * The data from which a polled issue's version is computed: the issue, and the latest comment that is not Skein's. If all fetched
- * comments are Skein's and the page is full, another comment may be hidden behind them, so they are included instead.
+ * The data from which a polled issue's version is computed: the issue, and the latest comment that is not Skein's. If the fetched
+ * page is full of Skein's own comments, another comment may be hidden behind them. The whole page is then used, so that no change
+ * is missed.
  */
 function withoutOwnComments({ comments: { nodes }, ...issue }: Issue): unknown {
   const other = nodes.find((each) => each?.id.startsWith(OWN_ID_PREFIX) === false);

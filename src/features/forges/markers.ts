@@ -11,8 +11,10 @@ import { ForgeError } from '../../core/ports/forge-error.ts';
  */
 const TITLE_CHARACTERS_MAX = 220;
 /**
- * Matches Skein's part of a description. It captures the hash of the text as Skein wrote it, Skein's title in base64url, and the
- * current text between the markers.
+ * Matches Skein's block in a description. It captures:
+ * 1. The hash of the text as Skein wrote it, which shows whether a person has edited the block.
+ * 2. Skein's title in base64url, so that it can be found in the current title.
+ * 3. The current text between the markers.
  */
 const BLOCK = /<!-- skein:begin ([0-9a-f]+) ([\w-]*) -->((?:(?!<!-- skein:begin ).)*?)<!-- skein:end -->/s;
 /** Matches only at the very start, so that a quotation of the comment does not match. */
@@ -24,9 +26,10 @@ export interface Description {
 }
 
 /**
- * Merges a new draft into a pull request's title and body. Skein's text is between two markers, and what people wrote around it
- * is kept. If people edited the text between the markers, their version is kept below the new text. In the title, only Skein's
- * previous title is replaced, so additions are kept and a completely rewritten title is left alone.
+ * Merges a new draft into a pull request's title and body, and keeps what people have changed.
+ * - Body: only the block between Skein's markers is replaced. If people edited the block, their version is kept below the new
+ * one.
+ * - Title: only Skein's previous title is replaced. Additions stay, and a completely rewritten title is left alone.
  */
 export function mergeDescription(existing: Description | null, draft: Description): Description {
   const characters = Array.from(draft.title.toWellFormed().replace(/\s+/g, ' ').trim());

@@ -37,8 +37,8 @@ export async function openForge(options: {
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
-  // `GITHUB_TOKEN` and `GH_TOKEN` normally hold a token for github.com. Do not send it to another host that only the git remote
-  // names.
+  // `GITHUB_TOKEN` and `GH_TOKEN` normally hold a token for github.com. Use them for another server only if it is local or the
+  // user has named it in `SKEIN_FORGE_URL`. The git remote alone is not enough.
   const isUsualHost = /^github\.com$|\.ghe\.com$/.test(hostname) || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
   variables.push(...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []));
   const connection = connect(`${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`, env, variables, (token) => `token ${token}`);

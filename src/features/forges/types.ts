@@ -89,7 +89,7 @@ export interface PullRequestDraft {
   /** The owner of the fork that has `branch`. Default: the repository itself has it. */
   readonly fork?: string;
   readonly base: string;
-  /** The commit of `branch`. If Skein's pull request for it was closed or merged, no other is opened. */
+  /** The commit of `branch`. If Skein's pull request for this commit was already closed or merged, no new one is opened. */
   readonly head?: string;
   readonly title: string;
   readonly body: string;

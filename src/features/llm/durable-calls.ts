@@ -96,7 +96,7 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
 };
 
 const toolSteps = new AsyncLocalStorage<Step>();
-/** The number of tool calls that were authorized, by handler context. */
+/** By handler context: how many tool calls have asked for authorization. This numbers their approval ids. */
 const authorizations = new WeakMap<object, number>();
 const warned = new Set<string>();
 
@@ -114,9 +114,11 @@ export function currentStep(): Step {
 }
 
 /**
- * Whether a stored approval request is the one that a `tool-approval-request` chunk announced as `approvalId`. The two are
- * matched by the call number, which `authorize` puts at the end of both the id and the reason. Returns false if a policy also
- * requires approval, because then an operator has to decide instead of the user.
+ * Whether a stored approval request is the one that the user sees as `approvalId`. They are matched by the tool call's number,
+ * which `authorize` appends to both the id and the reason.
+ *
+ * If a policy also requires approval, the stored reason differs from the tool's own. The result is then false, because an
+ * operator has to decide instead of the user.
  */
 export function isToolApprovalRequest(
   { correlation, reason, data }: ApprovalRequest,
@@ -174,9 +176,9 @@ export class DurableCalls {
   }
 
   /**
-   * Checks a tool call against the policy, and writes the request and the decision to the stream. If `approval` is set, the call
-   * also waits for a person, who is shown that text as the reason. If `denial` is set, the application has already denied the
-   * call, and that text is returned as the reason.
+   * Checks a tool call against the policy, and writes the request and the decision to the stream.
+   * - `approval`: the call also waits for a person, who is shown this text as the reason.
+   * - `denial`: the application has already denied the call, and this text is returned as the reason.
    */
   async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
     const { id: toolCallId, name } = call;

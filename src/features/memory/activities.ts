@@ -32,7 +32,8 @@ export function memoryActivities({ index, similar, rerank, onConflict, register 
       });
       return records.flatMap((parts) => DNS_RECORD.exec(parts.join(''))?.[1] ?? []);
     },
-    // Sets a key if it is unset, or deletes it if `value` is null. Returns the key's resulting value.
+    // Sets a key if it is unset, or deletes it if `value` is null. With `isRead` it only reads. Returns the key's resulting
+    // value.
     [COORDINATION_ACTIVITY]: async ({ key, value, isRead = false, replicasMin }: CoordinationRequest) => {
       const shared = await register();
       const problem = replicasMin === undefined ? null : engineProblem(shared, replicasMin);

@@ -73,6 +73,7 @@ export class Proposals {
     const start = performance.now();
     /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
+      // `standing` asks for the current status of a proposal.
       const status = await this.#queryActor<ProposalStatus | null>({ ask: 'standing', id });
       if (status === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
       const waited = performance.now() - start;

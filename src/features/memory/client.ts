@@ -1,10 +1,11 @@
 /**
  * The client API of an open memory. Each method sends a request (an intent) or a query to the `memory` actor.
  *
- * "Memory" means both the whole store (the class `Memory`) and one entry in it, which names call an `engram`. An entry's type is
- * semantic (a fact), episodic (events), procedural (a skill) or instant (a short-lived note). A scope is a named, separately
- * replicated collection of entries, and a federation is a group of agents that share one scope. A conflict is a set of values
- * that contradict each other. Replicas sync directly as peers, or through a shared store (Redis or PostgreSQL).
+ * - "Memory" means both the whole store (the class `Memory`) and one entry in it (an `engram` in names).
+ * - An entry's type is semantic (a fact), episodic (events), procedural (a skill) or instant (a short-lived note).
+ * - A scope is a named collection of entries that is replicated on its own. Every agent sees the scope `universal`.
+ * - A conflict is a set of values that contradict each other.
+ * - Replicas sync directly as peers, or through a shared store (Redis or PostgreSQL).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
@@ -149,13 +150,14 @@ export class Memory {
   }
 
   /**
-   * Stores a universal memory and returns its id once a quorum of the consensus group has agreed to it. Of the proposals with one
-   * `subject` and `relation`, only one is agreed.
+   * Stores a universal memory, which all agents see, and returns its id once a quorum of the consensus group has agreed to it. If
+   * several proposals have the same `subject` and `relation`, only one of them is agreed.
    *
    * @throws MemoryRefused with the reason `denied` if another proposal won, or `unavailable` if there was no quorum in time. Its
    * `agreement` has the proposal's id. A proposal that timed out may still be agreed later.
    * @example
-   * await memory.learnWithConsensus({ text: 'refunds stop at 100', subject: 'refund limit', object: '100' }, { timeoutMs: 5000 });
+   * await memory.learnWithConsensus({ text: 'refunds stop at 100', subject: 'refund limit', object: '100' }, { timeoutMs: 5000
+   * });
    */
   async learnWithConsensus(content: memory.LearnRequest, options: ConsensusOptions = {}): Promise<string> {
     const id = await this.propose(content, options, this.agent);
@@ -297,8 +299,8 @@ export class Memory {
   }
 
   /**
-   * Erases all memories of an end user, as `forget` does. Their messages are not erased. The result's `sameText`, which lists
-   * remaining memories with the erased text, leaves out the memories of other users.
+   * Erases all memories of an end user, as `forget` does. Their messages are not erased. The result's `sameText` lists remaining
+   * memories that have the erased text, except those of other users.
    */
   async forgetUser(user: string, reason?: string): Promise<Erasure> {
     checkArgument('forgetUser', 'user', user, is.text);
@@ -323,7 +325,7 @@ export class Memory {
     return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', scope: scopeOfUserHash(hash) })) as readonly string[];
   }
 
-  /** Resolves an open conflict on every replica. If `person` is given, the ledger records them along with this memory's agent. */
+  /** Resolves an open conflict on every replica. `person` names who decided, and is recorded in the ledger beside `agent`. */
   async resolve(conflict: string, verdict: memory.Verdict, person?: string): Promise<void> {
     checkArgument('resolve', 'person', person, is.optional(is.string));
     await this.#requests.request(memory.ResolveIntent, { conflict, verdict }, undefined, person);

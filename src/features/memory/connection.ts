@@ -97,8 +97,9 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
 }
 
 /**
- * Connects to a memory with the full interface that operator commands need. Requests are made in the name of the agent of the
- * first holder that this connection reaches. New memories are the exception: they are attributed to the operating system's user.
+ * Connects to a memory with the full interface that operator commands need. By default, a new memory is attributed to the
+ * operating system's user. Every other request is made as the holder's agent, and keeps that agent if the holder changes.
+ *
  * If this process becomes the holder, it closes the memory after `idleMs` without a call.
  */
 export async function reachMemory(options: MemoryOptions, idleMs: number | null = null): Promise<MemoryAccess> {
@@ -214,8 +215,8 @@ class Connection {
     /* oxlint-disable no-await-in-loop -- sequential retries */
     for (let wantsHandover = false; ;) {
       const holder = await findHolder(options, wantsHandover);
-      // A brief holder, such as a run that records its results, may act as a different agent than this user expects. In that
-      // case, ask the holder to hand the memory over.
+      // A brief holder, such as a run that records its results, may act as another agent than the one in `options`. This
+      // connection would adopt that agent, so it asks the holder to hand the memory over instead.
       wantsHandover = holder !== null && holder.brief && this.#agent === null && holder.agent !== operatingAgent(options);
       if (holder !== null && !wantsHandover) return { holder, call: (method, args) => callHolder(options, method, args) };
       const pid = holderPid(options);

@@ -114,6 +114,7 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
     const result: Record<string, unknown> = {
       ...wrapModel(given),
       toolApproval: wrapOnce(toolApproval, wrapApproval),
+      // The step retries a failed model call, so the SDK must not.
       maxRetries: 0,
     };
     if (tools) result.tools = Object.fromEntries(entries);

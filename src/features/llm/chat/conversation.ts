@@ -49,13 +49,14 @@ export class Conversation {
 
   /**
    * Cancels the open turn, starts a new one and returns its id. If the same message was already sent, it returns the id of that
-   * turn instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones. Turns that
-   * were stopped or failed are missing from the agent's history, so their summaries are sent along as `unfinished`.
+   * turn instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones.
    */
   async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
     const digest = sha256Hex(JSON.stringify([this.#key, messageId, text])).slice(0, 40);
     const replaces = kind !== 'new';
     const name = `chat-${replaces ? randomUUID() : digest}`;
+    // Walk back to the last completed turn. The turns after it were stopped or have failed, and are missing from the agent's
+    // history, so their summaries are sent along.
     const unfinished: UnfinishedTurn[] = [];
     for await (const turn of this.#turns(1)) {
       if (kind !== 'regenerate' && unfinished.length === 0 && turn.attributes.digest === digest) return turn.id;
@@ -79,7 +80,10 @@ export class Conversation {
     return turn !== undefined && (await this.fleet.cancel(turn.id));
   }
 
-  /** Maps the id of a tool approval in this turn to the id of the fleet's approval request, if that is open. */
+  /**
+   * Finds the fleet's open approval request for a tool call of this turn, and returns its id. `approvalId` is the id that the
+   * browser knows.
+   */
   async requestFor(turnId: string, approvalId: string): Promise<string | undefined> {
     return (await this.fleet.approvals()).find((request) => isToolApprovalRequest(request, turnId, approvalId))?.id;
   }
@@ -174,8 +178,8 @@ export class Conversation {
     const parts = buildUiParts(chunks);
     if (state === 'completed') return null;
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
-    // Leave out the text of a turn that failed without calling a tool. If the model rejected that text, for example as too long,
-    // every later turn would fail too.
+    // If a turn failed without calling a tool, leave its text out of the history. The model may have rejected that text, for
+    // example as too long, and every later turn would then fail too.
     if (text === undefined || (state === 'failed' && !parts.some((part) => 'toolCallId' in part))) return identity;
     const ending = state === 'failed' ? '[This answer failed here.]' : '[The user stopped this answer here.]';
     return { ...identity, exchange: { text, answer: [...parts.flatMap(summarizePart), ending].join('\n') } };

@@ -67,8 +67,8 @@ export class UiChunks {
   }
 
   /**
-   * Retracts a stream part whose step is being retried, or the whole stream if `part` is null. Returns null if the protocol
-   * cannot retract it, which happens only when an operator retries from an earlier step.
+   * Retracts a stream part whose step is being retried, or the whole stream if `part` is null. The protocol can only retract the
+   * current model step. For anything earlier this returns null, which happens only when an operator retries from an earlier step.
    */
   discard(part: number | null): UiChunk[] | null {
     if (part === null || this.#finishedParts.has(part)) return this.#stepPart === null ? [] : null;
@@ -105,8 +105,8 @@ export class UiChunks {
   }
 
   /**
-   * Marks the model step's other open tool calls as approved. The SDK's `useChat` hook sends the user's decision on a call only
-   * when no other call is undecided.
+   * Marks the model step's other open tool calls as approved, for the page only. The SDK's `useChat` hook does not send the
+   * user's decision while any other call is undecided.
    */
   #approveOtherCalls(): UiChunk[] {
     return [...this.#openCalls].flatMap(([toolCallId, hasApprovalRequest]) => {

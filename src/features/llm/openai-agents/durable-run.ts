@@ -114,8 +114,10 @@ export async function durableRun<A extends AnyAgent>(
   while (result.interruptions.length > 0) {
     for (const item of result.interruptions) {
       const call = parseToolCall(item);
-      // A person must approve unless the tool's own `needsApproval` returned false. It has no result in two cases, and both need
-      // approval: the SDK skips it for arguments that are not an object, and a hosted tool interrupts only for approval.
+      // A person must approve unless the tool's own `needsApproval` returned false. So a call also needs approval if that
+      // function was never called, which happens in two cases:
+      // - The arguments are not an object, so the SDK skipped it.
+      // - The tool runs at the provider, and such a tool interrupts the run only to ask for approval.
       const approval = needsApproval.get(call.id) === false ? undefined : `The tool ${call.name} needs approval`;
       needsApproval.delete(call.id);
       const verdict = call.input === INVALID ? INVALID_ARGUMENTS : await calls.authorize(call, { approval });
