@@ -245,8 +245,8 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
   );
   const planned = agents.map(({ plan, run }) => {
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
-    // Give each agent a halt scope of its own, so that a halt can stop it in this flow only. Skip that if the name is not a valid
-    // scope, or the agent already has `SCOPES_MAX` scopes.
+    // Give each agent a halt scope of its own, so that halting `agent:<flow>/<agent>` stops it in this flow only. Skip that if
+    // the name is not a valid scope, or the agent already has `SCOPES_MAX` scopes.
     const ownScope = `agent/${fleet}:${plan.name}`;
     const scopes = isHaltScope(ownScope) && plan.scopes.length < SCOPES_MAX ? [ownScope, ...plan.scopes] : plan.scopes;
     return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };

@@ -122,7 +122,6 @@ interface Job {
 }
 
 // oxlint-disable-next-line typescript/no-extraneous-class -- it lets a subclass add a private field to any object
-/** Its constructor returns the given object, so a subclass installs its private fields on that object. */
 class Identity {
   constructor(target: object) {
     // oxlint-disable-next-line no-constructor-return -- see above
@@ -131,8 +130,9 @@ class Identity {
 }
 
 /**
- * Attaches a node to a promise as a private field. A private field, unlike a symbol, is invisible to user code. Unlike a WeakMap
- * entry, it does not make the node survive minor garbage collections.
+ * Attaches a node to a promise as a private field. The constructor of `Identity` returns the promise, so the field is installed
+ * on it. A private field, unlike a symbol, is invisible to user code. Unlike a WeakMap entry, it does not make the node survive
+ * minor garbage collections.
  */
 class PromiseTag extends Identity {
   #node: PromiseNode | undefined;

@@ -21,8 +21,8 @@ export interface ScopeSettings {
   /** Public keys of other hosts that wrote to the scope but are not direct peers. Their operations arrive through others. */
   readonly authors?: readonly string[];
   /**
-   * Whether the scope syncs through a shared store (Redis or PostgreSQL), which is unrelated to the `relay` role. If so, any key
-   * may write for any agent, because access to the store is the credential.
+   * Whether the scope syncs through a shared store (Redis or PostgreSQL). This is unrelated to the federation role `relay`. In
+   * such a scope any key may write for any agent, because access to the store is the credential.
    */
   readonly isRelayed?: boolean;
   /** The region that the scope must not leave, or null if it is unrestricted. */
@@ -36,7 +36,7 @@ export interface ScopeSettings {
   readonly factor: number | null;
   /** Whether only one host (the primary) writes at a time. Another host takes over if it becomes unavailable. */
   readonly primary: boolean;
-  /** If set, new memories go into partitions: scopes named `<name>|<part>` that share these settings. */
+  /** If set, new memories are spread over sub-scopes (partitions) named `<name>|<part>`, which share these settings. */
   readonly partition: memory.Partition | null;
   /** Former members. What they wrote before leaving stays valid and attributed to them. */
   readonly former: readonly FormerMember[];
@@ -49,8 +49,8 @@ export interface FormerMember {
   readonly agent: string;
   readonly key: string;
   /**
-   * How many operations stay valid in each of the key's logs, by the log's number (its epoch). A log that is not listed has no
-   * valid operations. These limits apply only once no writing member uses the key any more.
+   * How many operations of each of the key's logs stay valid, by the log's number (`epoch`). A log that is not listed has no
+   * valid operations. These limits are ignored while a current member with write access uses the same key.
    */
   readonly cuts: Readonly<Record<string, number>>;
 }
@@ -67,7 +67,9 @@ export const DEFAULT_SCOPE_SETTINGS: ScopeSettings = {
   sealed: false,
 };
 
-/** The prefix of the `instance` field in a request that is made on behalf of an end user. */
+/**
+ * A request that is made on behalf of an end user has this prefix in its `instance` field, followed by a hash of the user's id.
+ */
 const USER_PREFIX = '\u0001user/';
 const PLAIN_INSTANCE = /^[!-{}~]+$/;
 const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
@@ -148,6 +150,10 @@ export function isInstanceScope(scope: string): boolean {
   return scope.startsWith('instance/');
 }
 
+/**
+ * Operators read everything, and everyone reads `universal`. A federation's scope needs a reading role, and any other must be the
+ * sender's own.
+ */
 export function mayRead(requester: Requester, scope: string, { members }: ScopeSettings): boolean {
   if (requester.operator || baseScopeName(scope) === 'universal') return true;
   if (members !== null) return members.some(({ agent, role }) => agent === requester.name && READER_ROLES.has(role));

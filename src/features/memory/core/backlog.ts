@@ -19,6 +19,7 @@ interface FoldedScope {
 
 const LOGS_MAX = 4096; // logs in one mark; if more have changed, recovery derives every record again
 
+/** The queue of one scope. Of a `Log` it uses `tag`, the log's id, and `folded`, the number of operations applied so far. */
 export class Backlog {
   readonly records: LargeMap<LocalDot, true> = new LargeMap();
   /** For each log, the first sequence number that has not been derived. */
@@ -72,9 +73,9 @@ export class Backlog {
 
   /**
    * Returns the recovery mark to store, null to delete it, or undefined if it is unchanged.
-   *
-   * `hasPending` means that some entries are still stale. `futureDatedLogs` have operations with a future timestamp. Those
-   * operations take effect when their time comes, possibly while the host is down, so their logs always stay in the mark.
+   * - `hasPending`: some entries are still stale. Otherwise the mark can be cleared.
+   * - `futureDatedLogs`: logs that have operations with a future timestamp. They always stay in the mark, because those
+   * operations take effect when their time comes, possibly while the host is down.
    */
   takeMark(hasPending: boolean, futureDatedLogs: readonly Log[]): Json | undefined {
     for (const log of futureDatedLogs) this.#markPendingFrom(log, log.folded);

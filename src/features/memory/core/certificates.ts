@@ -21,9 +21,8 @@ const CHECKED_MAX = 10_000;
 /**
  * Returns a function that checks whether a statement has a quorum of valid votes. The function caches its signature checks.
  *
- * If no voters are configured, normally only this host's vote counts. `anyReplica` then accepts the vote of any replica. That is
- * meant for replicas that sync through a shared database, where each new replica would otherwise add its own vote to every
- * memory.
+ * Without configured voters, only this host's vote counts, unless `anyReplica` is set. That option is for replicas that sync
+ * through a shared database: it accepts any replica's vote, so that each new replica need not vote on every memory again.
  */
 export function createQuorumCheck(
   config: Pick<MemoryConfig, 'voters' | 'quorum'>,

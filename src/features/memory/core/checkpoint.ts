@@ -1,7 +1,7 @@
 /**
- * Checkpoints of a memory scope. A checkpoint is a signed Merkle root over the scope's sorted records (one per memory), taken at
- * a frontier (the length of every log). Another replica at the same frontier can use it to verify that it derived the same state.
- * A sync compares only 64-bit digests, which can detect a difference but cannot rule one out cryptographically.
+ * Checkpoints of a memory scope, which are unrelated to those of the ledger. A checkpoint is a signed Merkle root over the
+ * scope's sorted records (one per memory), taken at a frontier (the length of every log). Another replica at the same frontier
+ * can use it to verify that it derived the same state. A sync cannot prove that, because it compares only 64-bit digests.
  */
 import { concat, equalBytes, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -56,8 +56,8 @@ function isLive(record: KeptRecord | null): boolean {
 export function sortedRecords(scope: Scope): readonly LocalDot[] {
   const sorted: LocalDot[] = [];
   for (const log of scope.logs.toSorted(compareLogs)) {
-    // `log.records` has the records from the compaction point `log.base` on. `log.early` has the records before and after that
-    // range.
+    // A log keeps its records in two places: the array `log.records`, which starts at the compaction point `log.base`, and the
+    // map `log.early`, which has those before and after the array's range.
     const early = [...log.early].filter(([, record]) => isLive(record)).map(([sequence]) => sequence);
     const dense = log.records.flatMap((record, i) => (isLive(record) ? [log.base + i] : []));
     const [older, later] = [early.filter((each) => each < log.base), early.filter((each) => each >= log.base)];

@@ -23,9 +23,9 @@ import type { Scope } from './scope.ts';
 const operation = new OperationReader();
 
 /**
- * Verifies a peer's rows as far as possible: against the operations that this replica has, and against the signed hash chain if
- * the peer dropped none. Returns `forked` if the peer compacted a different history of the same log, and `forged` if a row was
- * altered.
+ * Verifies a peer's rows as far as possible. They are compared with the operations that this replica has. If the peer's prefix is
+ * complete, they are also checked against the signed hash chain. Returns `forked` if the peer compacted a different history of
+ * the same log, and `forged` if a row was altered.
  */
 export function verifyCompactedLog(theirs: CompactedLog, scope: Scope): 'ok' | 'forked' | 'forged' {
   const { crypto: primitives } = scope.options;
@@ -60,6 +60,7 @@ export function mergeCompactedLog(theirs: CompactedLog, scope: Scope): Compacted
   const rows = longer.rows.map((row) => {
     const other = others.get(row.sequence);
     const mask = row.sequence < (shorter?.mark.length ?? 0) ? (row.mask & (other?.mask ?? 0)) >>> 0 : row.mask;
+    // Drop the payload if no item is live, the other side has stripped it, or an erasure targets it (`log.erasing`).
     const dropsRowPayload = mask === 0 || other?.stripped === true || log.erasing.has(row.sequence);
     return { ...(dropsRowPayload ? withoutPayload(row, scope.options.crypto) : row), mask };
   });

@@ -6,8 +6,8 @@
  * created. An operation refers to other logs by number, through its own log's table of referenced logs (`log.logs`).
  *
  * An operation is stable once every replica has it. Of the stable operations, only those with a live item need to be kept. They
- * are kept as rows, without their neighbours, so the log's hash chain can no longer verify them. Rows are therefore read only
- * from the host's own store or from a peer's snapshot (see `compaction-merge.ts`).
+ * are called rows, and `log.kept` lists their sequence numbers. A row has lost its neighbours, so the log's hash chain can no
+ * longer verify it. Rows are therefore read only from the host's own store or from a peer's snapshot (see `compaction-merge.ts`).
  *
  *   before   ○ ● ○ ○ ● ○ ○ ┊ ● ○ ●      ● live    ○ superseded
  *   after      ●     ●     ┊ ● ○ ●      ┊ compaction point (`log.base`): stable, and at the end of a signed batch
@@ -15,6 +15,8 @@
  * The last operation before the point is always kept (without its payload if superseded), because later timestamps are relative
  * to it. No compacted operation may refer to an uncompacted operation. If one does, its log's compaction point moves back before
  * it.
+ *
+ * The encoding:
  *
  *   compacted log   author · epoch · length · chain · signature · referenced logs · rows
  *   row             sequence · mask · ms · count · 8 bytes of the chain · erased flag · length · header and payload
@@ -53,8 +55,9 @@ export class Compaction {
   readonly #work: Generator<void, void>;
 
   /**
-   * `stable` returns how many operations of a log every replica has. `portion` is roughly how many operations to compact, oldest
-   * logs first. `alone` means that no other replica can refer to the scope's records, so tombstones can be dropped too.
+   * - `stable` returns how many operations of a log every replica has.
+   * - `portion` is roughly how many operations to compact, oldest logs first.
+   * - `alone` means that no other replica can refer to the scope's records, so tombstones can be dropped too.
    */
   constructor(
     scope: Scope,
@@ -97,7 +100,8 @@ export class Compaction {
     const rows = new Map<Log, KeptRows>();
     for (const [log, { length }] of this.#points) rows.set(log, yield* this.#selectRows(log, length));
     // Give up if some of these operations became invalid in the meantime, because their author was revoked or signed two
-    // histories of a log. The next compaction takes that into account.
+    // histories of a log. `foldable` counts a log's valid operations, and `refolding` means that the state still has to be
+    // rebuilt. The next compaction takes the change into account.
     const isStillValid = [...this.#points].every(([{ foldable, folded }, { length }]) => length <= Math.min(foldable, folded));
     if (!isStillValid || this.#scope.refolding) return;
     this.dropped = this.size;
@@ -105,7 +109,10 @@ export class Compaction {
     for (const log of this.#points.keys()) this.#scope.fold.onCompacted(log);
   }
 
-  /** Sets the log's compaction point to its last signature (`log.marks`) at or before `length`. */
+  /**
+   * Sets the log's compaction point to its last signature (`log.marks`) at or before `length`. The point never passes the
+   * operations applied so far (`folded`) or a fork in the log (`frozenAt`).
+   */
   #setPoint(log: Log, length: number): void {
     const limit = Math.min(length, log.folded, log.frozenAt ?? length);
     const end = log.marks.findLast((each) => each.length <= limit);
@@ -136,7 +143,8 @@ export class Compaction {
     log.read(sequence, operation);
     const { logs } = this.#scope;
     const superseded: (readonly [LocalDot, number])[] = [];
-    // Triples of log number, sequence and mask. The first triple is the record's creation, and is skipped if its mask is empty.
+    // Triples of log number, sequence and the mask of the superseded items. The first triple is the operation that created the
+    // record, and is skipped if none of its items is superseded.
     const targets = [operation.recordLog, operation.recordSeq, operation.creationMask, ...operation.supersedes];
     for (let i = operation.creationMask === 0 ? 3 : 0; i < targets.length; i += 3) {
       const target = logs[log.logs[targets[i]!]!]!;
@@ -153,8 +161,8 @@ export class Compaction {
   }
 
   /**
-   * Drops a deleted record entirely if its tombstone `dot` is all that is still live. `live` is a flat list of dot and mask
-   * pairs.
+   * Drops a deleted record entirely if only its tombstone `dot` is still live. The record's `live` list is flat:
+   * `[dot, mask, ...]`.
    */
   #dropTombstone(record: LocalDot, dot: LocalDot): void {
     const live = this.#scope.fold.record(record)?.live;
@@ -184,12 +192,15 @@ export class Compaction {
     const masks: number[] = [];
     // The kept operations that have no live items, and so lose their payloads.
     const bare = new Set<number>();
+    // How many other logs the compacted operations refer to for the first time.
     let names = 0;
     const keep = (sequence: number, items: number): void => {
       const dot = makeDot(log.index, sequence);
       const mask = (items & ~(this.#supersededMasks.get(dot) ?? 0)) >>> 0;
-      // Also keep the operation that created a live record, because it has the creation time, and any operation that supersedes a
-      // row of an earlier compaction, so that the row stays superseded.
+      // An operation without live items is dropped, with three exceptions:
+      // - It created a record that is still live, and so has the creation time.
+      // - It supersedes a row of an earlier compaction, which must stay superseded.
+      // - It is the last one before the compaction point.
       const createsLiveRecord = this.#operation.creates && (this.#scope.fold.record(dot)?.live.length ?? 0) > 0;
       if (mask === 0 && !createsLiveRecord && !this.#supersedesOldRow(log) && sequence !== end - 1) return;
       if (mask === 0) bare.add(sequence);
@@ -213,8 +224,9 @@ export class Compaction {
 /** An operation that is kept in the compacted prefix of a log. */
 export interface CompactedRow {
   readonly sequence: number;
-  /** The bit mask of its items that no compacted operation supersedes. `ms` and `count` are its hybrid timestamp. */
+  /** The bit mask of its items that no compacted operation supersedes. */
   readonly mask: number;
+  /** `ms` and `count` are its hybrid logical timestamp. */
   readonly ms: number;
   readonly count: number;
   /** `low` and `high` are the first eight bytes of the hash chain after this operation. */
@@ -358,6 +370,7 @@ export function initFromCompactedLog({ name, mark, named, rows }: CompactedLog, 
   const { length } = rows;
   const size = rows.reduce((sum, { bytes }) => sum + bytes.length, 0);
   log.bytes = new Uint8Array(size);
+  // One array for each field of the rows, with room for eight more operations. `starts` also has the end of the last one.
   log.starts = new Uint32Array(length + 9);
   log.ms = new Float64Array(length + 8);
   log.counts = new Uint16Array(length + 8);

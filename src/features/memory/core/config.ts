@@ -58,8 +58,8 @@ export interface MemoryConfig {
   readonly voters: readonly string[];
   readonly quorum: number;
   /**
-   * Who decides when hosts need a single answer: `register` means the shared coordination store, and `ledger` means each host for
-   * itself. The arbiter picks the winner of two competing universal memories, and the host that handles a conflict.
+   * Who decides when hosts need a single answer, namely which of two competing universal memories wins, and which host handles a
+   * conflict. With `register` the shared coordination store decides, and with `ledger` each host decides for itself.
    */
   readonly arbiter: 'ledger' | 'register';
 }

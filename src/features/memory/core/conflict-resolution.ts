@@ -70,8 +70,8 @@ export class ConflictResolver implements MemoryPart {
     const conflict = value as unknown as memory.Conflict;
     this.#open.set(key, conflict);
     if (!this.#needsDecision(conflict.kind)) return;
-    // Handle it again after a restart. The conflict may have arrived while a CLI command, which has no handler, had the memory
-    // open.
+    // Set a timer to handle the conflict again. It may have arrived while the memory was open in a CLI command, which has no
+    // conflict handler.
     const wait = this.#config.conflicts[conflict.kind] === 'escalate' ? this.#config.askFor : 0;
     out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + wait));
   }
@@ -113,9 +113,11 @@ export class ConflictResolver implements MemoryPart {
   }
 
   /**
-   * Handles a conflict's timer. If a person was asked and has not answered, the question is withdrawn and all sides stay. If
-   * nobody was asked, the previous host has failed to resolve the conflict, so this host tries. If the conflict is closed, its
-   * election key is deleted.
+   * Handles a conflict's timer:
+   * - The conflict is closed: delete its election key.
+   * - A person was asked and has not answered: withdraw the question, and keep all sides.
+   * - Entries are still being derived: try again shortly, because they may include a resolution.
+   * - Otherwise the previous host has failed to resolve the conflict, so this host tries.
    */
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
@@ -126,7 +128,10 @@ export class ConflictResolver implements MemoryPart {
     else this.#runElection(conflict, turn);
   }
 
-  /** Handles the result of an election (the key has a third segment) or of the user's handler (it does not). */
+  /**
+   * Handles the outcome of an activity. The key is `conflict/<id>` for the user's handler, and has a third segment for an
+   * election.
+   */
   outcome(key: string, outcome: Outcome, turn: Turn): void {
     const [, id = '', election] = key.split('/');
     if (election === undefined) {
@@ -154,6 +159,7 @@ export class ConflictResolver implements MemoryPart {
   /** Handles the conflict if this host wins the election. Without a coordination store, handles it at once. */
   #runElection(conflict: memory.Conflict, turn: Turn): void {
     if (this.#config.arbiter === 'ledger') return this.#requestDecision(conflict, turn);
+    // Each period of `askFor` has its own key, so that a new election can follow if the winner does not resolve the conflict.
     const round = Math.floor(turn.now / this.#config.askFor);
     const key = `memory/conflict/${conflict.id}/${round}`;
     this.#electionKeys.set(conflict.id, key);
@@ -229,7 +235,10 @@ export class ConflictResolver implements MemoryPart {
     return answer;
   }
 
-  /** Writes operations that apply the verdict and supersede the conflicting values that this replica has. */
+  /**
+   * Writes operations that apply the verdict and supersede the conflicting values that this replica has. A side's `engram` is the
+   * id of its memory, and its `dot` is the id of the write.
+   */
   #resolve(
     conflict: memory.Conflict,
     verdict: memory.Verdict | memory.MergedFact,
@@ -255,8 +264,8 @@ export class ConflictResolver implements MemoryPart {
     }
     const side = found.sides.find((each) => each.dot === selected?.dot);
     const winner = side?.engram ?? first!;
-    // A host cannot be an author in an agent's scope, so a merge by the user's handler is attributed to the host's first
-    // operator.
+    // A merge by the user's handler is made in the host's name. A host cannot be an author in an agent's scope, so the host's
+    // first operator becomes the author.
     const author = selected?.author ?? (by === this.#host ? (this.#config.operators[0] ?? by) : by);
     const text = selected?.text ?? mergedText;
     if (text.length > memory.TEXT_CHARS_MAX) {
@@ -264,8 +273,8 @@ export class ConflictResolver implements MemoryPart {
       return errorAnswer('invalid', `${what}: choose a side, or give a shorter text`);
     }
     const confidence = selected?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
-    // A fact has a subject, a relation and an object. The object must reflect the resolution, instead of keeping one side's
-    // value.
+    // A fact has a subject, a relation and an object (its value). Set the object from the resolution too, or it would keep one
+    // side's value.
     const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
     const mergedObject = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
     const resolvedObject = selected?.object ?? (objects.size === 0 ? null : mergedObject);
@@ -275,7 +284,7 @@ export class ConflictResolver implements MemoryPart {
     const quoted = found.sides.filter((each) => merges && each.engram !== winner && text.includes(each.text));
     const links = quoted.map(({ engram: to }) => ({ kind: MERGED_FROM, to }));
     if (links.length > 0) scope.update(winner, { author, links, sources: links.map(({ to }) => to) }, now);
-    // Also archive duplicates of the losing values. A conflict lists only some of them, and the rest would reopen it.
+    // Archive the losers and their duplicates. A conflict lists only some of the duplicates, and the rest would reopen it.
     const lost = found.sides.filter((each) => each.object !== side?.object).map(({ engram }) => engram);
     const repeated = entryIds.size > 1 ? scope.findDuplicates(lost) : [];
     for (const id of new Set([...entryIds, ...repeated])) if (id !== winner) scope.archive(id, true, now);
@@ -339,8 +348,8 @@ const MERGING_MAX = 16;
 const CATCH_UP_MS: Millis = 50;
 
 /**
- * Whether the rule resolves the conflict automatically. A custom rule does so only for revisions of one memory, and only if it
- * succeeds.
+ * Whether the rule resolves the conflict automatically. `fork` and `escalate` leave it open. A custom rule (an object) resolves
+ * only revisions of one memory, and only if its function returns valid text.
  */
 function isResolvedBy(rule: ConflictRule, { sides }: FoundConflict): boolean {
   if (typeof rule !== 'object') return rule !== 'fork' && rule !== 'escalate';

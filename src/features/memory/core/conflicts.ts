@@ -74,9 +74,9 @@ export function answerKey({ object, validFrom, validTo }: memory.EngramRecord): 
 }
 
 /**
- * Selects at most `limit` elements of `sorted` (newest first) and keeps their order. `getAnswer` gives the value that an element
- * claims. The newest element for each distinct value is selected before any duplicate, so that repeating one value cannot push
- * another value out of a conflict.
+ * Selects at most `limit` elements of `sorted` (newest first) and keeps their order. `getAnswer` returns the value that an
+ * element asserts. Each distinct value gets a place before any duplicate does, so that repeating one value cannot push another
+ * out of a conflict.
  */
 export function representatives<T>(sorted: readonly T[], getAnswer: (each: T) => string, limit: number): readonly T[] {
   if (sorted.length <= limit) return sorted;

@@ -50,8 +50,8 @@ export class Consolidation implements MemoryPart {
     const denied = this.#entries.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     if (this.#scopes.get(name) === null) return errorAnswer('not-found', `scope ${name} is empty`);
-    // In a scope that a consensus group decides, the merged memory would be only a proposal, yet the agreed memories would be
-    // archived.
+    // Refuse a scope that a consensus group decides: the agreed duplicates would be archived, while the merged memory would be
+    // only a proposal.
     if (this.#scopes.get(name)!.isGoverned)
       return errorAnswer('denied', `a consensus group decides ${name}, so it cannot be consolidated`);
     const key = `${this.name}/${name}`;
@@ -104,7 +104,7 @@ export class Consolidation implements MemoryPart {
         yield 1;
       }
       if (sources.length < 2) continue;
-      yield TURN_BUDGET; // use up the turn, because the next step reads all sources again
+      yield TURN_BUDGET; // end this turn, because the next step reads all sources again
       const mergedId = this.#writeMerged(name, sources, { ...turn.at, ...incoming });
       if (mergedId === null) return;
       yield TURN_BUDGET;

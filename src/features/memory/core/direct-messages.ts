@@ -109,8 +109,8 @@ export class DirectMessages implements MemoryPart {
   }
 
   /**
-   * Handles a message on the recipient's host. An answer completes its question, a question becomes a short-lived `instant`
-   * memory, and anything else becomes a fact.
+   * Handles a message on the recipient's host. An answer completes its question. A question becomes a short-lived `instant`
+   * memory (`attend`), and anything else becomes a fact.
    */
   #onMessage({ from, to, text, question, until }: Data<typeof memory.ToldEvent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { source } = incoming.envelope;

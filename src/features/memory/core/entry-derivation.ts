@@ -59,8 +59,8 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   { name: 'origin', kind: 'lww' },
   { name: 'expires', kind: 'lww' },
   /**
-   * `[improved, first]`: the ids of the skill (procedural memory) version that this version improves, and of the skill's first
-   * version.
+   * `[improved, first]`, for a new version of a skill (a procedural memory): the ids of the version that it improves and of the
+   * first version.
    */
   { name: 'refines', kind: 'lww' },
   /** Ids of conflicts that were resolved by keeping all sides. */
@@ -308,6 +308,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
     document,
     ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
   };
+  // A consensus group signs a hash of the whole entry, so `proposed` can only be computed once the entry exists.
   if (!isGoverned(scope, rules)) return { view, answers, engram: entry };
   const proposed = !rules.certified(scope, rules.groupStatement!(entry), fieldElements(view, 'votes'));
   return { view, answers, engram: { ...entry, proposed } };
@@ -435,7 +436,10 @@ function concatenateAnswers(answers: readonly LiveAnswer[]): string {
     .slice(0, memory.TEXT_CHARS_MAX);
 }
 
-/** Returns the value that the operation behind a live write also wrote to `field`, or undefined if there is none. */
+/**
+ * Returns the value that one operation wrote to `field`, or undefined if it wrote none that is still live. The operation is given
+ * by one of its other writes.
+ */
 function siblingValue(field: FieldView | undefined, { log, sequence }: LiveItem): Value | undefined {
   return field?.items.find((each) => each.log === log && each.sequence === sequence)?.value;
 }
@@ -459,8 +463,10 @@ function memoryType(value: Value): memory.MemoryType {
 }
 
 /**
- * Returns how the memory is known, such as observed or inferred. A stored `[status, hash]` pair is the result of another agent's
- * verification, and applies only while the content still has that hash. A plain `verified` without a hash is ignored.
+ * Returns how the memory is known, such as observed or inferred.
+ * - A `[status, hash]` pair comes from another agent's verification. It applies only while the content still has that hash.
+ * - A plain status applies as it is, except `verified`, which needs a hash.
+ * - If the stored status does not apply, the memory counts as inferred if it has sources, and otherwise as observed.
  */
 function readStatus(view: RecordView, content: EntryContent): memory.EpistemicStatus {
   const value = fieldValue(view, 'status');

@@ -20,7 +20,7 @@ import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 
 /** The table of the proposals that are still pending here: this member has not signed them, and has not seen them lose. */
 const PENDING_TABLE = 'consensus-pending';
-/** The id of the group whose rules were used to derive the stored memories. */
+/** The table that holds the id of the group under whose rules the stored memories were derived. */
 const GROUP_TABLE = 'consensus-group';
 const JOIN_KEY = 'consensus/join';
 const MEMORY_KEY = 'consensus/memory/';
@@ -32,7 +32,7 @@ export interface ProposalStatus {
   readonly isAgreed: boolean;
   /** The members whose signatures the proposal has. */
   readonly signers: readonly string[];
-  /** If another proposal was decided instead: the latest decided memory about the subject. */
+  /** If this proposal has lost: the id of the latest memory that the group has decided for the same question. */
   readonly winner: string | null;
   /** Known problems that prevent a decision. */
   readonly obstacles: readonly string[];
@@ -48,7 +48,10 @@ export class Agreements implements MemoryPart {
   readonly #crypto: Crypto;
   readonly #keys: KeyPair;
   readonly #slots: Slots;
-  /** False after a restore without the signing key. The host then only verifies the members' signatures. */
+  /**
+   * Whether this host can vote. False after a restore without the signing key, when the host only verifies the members'
+   * signatures.
+   */
   readonly #isMember: boolean;
   /** By proposal id, the undecided slot that it waits for, or null if it has not been processed yet. */
   readonly #pending: Map<string, string | null> = new Map();
@@ -89,6 +92,7 @@ export class Agreements implements MemoryPart {
     return !this.#hasJoined;
   }
 
+  /** Schedules `#processProposal` for each universal memory that has changed, and each pending one that is gone. */
   changed({ engrams, gone }: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
     if (turn === null) return;
     const universal = engrams.filter(({ scope }) => baseScopeName(scope) === 'universal').map(({ id }) => id);
@@ -189,13 +193,13 @@ export class Agreements implements MemoryPart {
       this.#slots.learn(slot, `${id} ${statement}`, turn);
       this.#advanceSlots(slot, turn);
     }
-    // Archive a memory that has been replaced. It can be unarchived here if it arrived after its replacement, or if a replica
-    // restored it.
+    // Archive a memory that has been replaced. It may still be unarchived because it arrived after its replacement, or because a
+    // replica restored it.
     if (!entry.archived && this.isReplaced(id)) this.#scopes.getForWrite(scope.name, turn.out).archive(id, true, turn.now);
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
-      // This member missed an earlier decision in the chain. Ask the group for that decision, because the memory that won may
-      // have been erased and would then never arrive through a sync.
+      // This member has missed an earlier decision in the chain. Ask the group for it instead of waiting for a sync, because the
+      // winning memory may have been erased and would then never arrive.
       const missing = slotId(this.#group, question, chain.at(-1) ?? null);
       this.#setAwaitedSlot(id, missing, turn);
       this.#slots.inquire(missing, turn);

@@ -13,7 +13,7 @@ const RETRY_MS: Millis = 250;
 const RETRY_MS_MAX: Millis = 2000;
 
 export interface PaxosState {
-  /** The highest ballot promised. Ballots start at the group's size, so 0 means none. */
+  /** The highest ballot promised, or 0 for none. A ballot is `round * size + member index`, with rounds from 1. */
   readonly promised: number;
   readonly accepted: Accepted | null;
   readonly decided: string | null;

@@ -62,8 +62,8 @@ export class Pbft implements Instance<Message> {
   readonly #votes: Readonly<Record<Vote['type'], Map<number, Vote>>> = { prepare: new Map(), commit: new Map() };
   readonly #viewChanges: Map<number, ViewChange> = new Map();
   /**
-   * The value of this view's valid pre-prepare. `isCarried` means that the value was prepared in an earlier view. Honest members
-   * have then validated it, so this replica may vote for it even if it is not in `#candidates`.
+   * The value that the primary has offered in this view, in a valid pre-prepare. `isCarried` means that it was prepared in an
+   * earlier view. Honest members have then validated it, so this replica may vote for it even if it is not in `#candidates`.
    */
   #offer: { readonly value: string; readonly isCarried: boolean } | null = null;
   #viewEnds: Millis | null = null;

@@ -17,7 +17,8 @@ import { Pbft, type PbftState } from './pbft.ts';
 export const SLOT_TABLE = 'consensus-slot';
 /** The prefix of a slot's timer and activity keys. */
 export const SLOT_KEY = 'consensus/slot/';
-// Cached protocol instances for slots in which this replica has not proposed; an evicted one is restored from its saved state.
+// How many protocol instances are cached for slots in which this replica has not proposed. An evicted one is restored from its
+// saved state.
 const IDLE_MAX = 1024;
 const VERIFIED_MAX = 4096;
 const ENGINE_RETRY_MS: Millis = 500;
@@ -95,7 +96,7 @@ export class Slots {
     } else for (const to of this.#group.members.keys()) if (to !== this.#self) this.#send(to, { slot }, turn);
   }
 
-  /** Handles a member's message. One without a protocol message comes from `inquire`, and is answered with the decision. */
+  /** Handles a member's message. A message that has only a slot comes from `inquire`, and is answered with the decision. */
   receive(from: number, { slot, ...messages }: memoryConsensus.ConsensusMessage, turn: Turn): void {
     const { protocol } = this.#group;
     if (protocol === 'raft' || from === this.#self) return;
