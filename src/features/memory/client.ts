@@ -280,6 +280,7 @@ export class Memory {
   async #erase(id: string, request: () => Promise<unknown>): Promise<Erasure['kept']> {
     const text = typeof id === 'string' ? this.#records.engram(id)?.text : undefined;
     await request();
+    // Memories that coding agents have proposed during a run would otherwise bring the text back when their change lands.
     if (text !== undefined) await removeProposals(this.#home, textMatcher([text]));
     await this.settled().then(this.#scrubbed);
     return erasureReport(this.#records, id).kept;
