@@ -25,8 +25,8 @@ interface Announcement {
   readonly key: string;
   readonly region: string | null;
   /**
-   * For the agent's scope and for `universal`, in that order: the public keys of the other hosts whose operations this host
-   * holds.
+   * The public keys of the other hosts whose operations this host holds, which an instance must accept in order to sync with it.
+   * There are two lists: for the agent's scope, and for `universal`.
    */
   readonly authors: readonly (readonly string[])[];
 }

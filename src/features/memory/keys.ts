@@ -64,9 +64,10 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
 }
 
 /**
- * Returns the name of the encryption key (the *segment*) for a record. In the `log` table, the first 16 characters of a record's
- * key identify the scope, so a scope's operations share an encryption key. In the table of memories, they identify the log, so
- * the memories from one log share an encryption key. All other records use one encryption key per table.
+ * Returns the name of the encryption key (the *segment*) for a record. There is one encryption key:
+ * - per scope in the `log` table, whose record keys start with the scope's 16-digit id;
+ * - per log in the table of memories, whose record keys start with the log's 16-digit id;
+ * - per table for all other records.
  */
 export const encryptionSegment: SegmentResolver = (actor, table, key) =>
   actor === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)

@@ -90,8 +90,9 @@ function holderProcessId(options: MemoryOptions): number | null {
 }
 
 /**
- * Waits until no process has the memory open. Call it before reading the keys, for two reasons: reading them with a passphrase
- * encrypts a signing key that was not encrypted yet, and a process that closes the memory can rotate them.
+ * Waits until no process has the memory open. Call it before reading the keys, for two reasons:
+ * - Reading them with a passphrase can modify files: it encrypts a signing key that was not encrypted yet.
+ * - The other process may rotate them when it closes the memory.
  */
 function waitUntilClosed(options: MemoryOptions): Promise<void> {
   const check = async (): Promise<void> => {
@@ -142,7 +143,7 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
 
 /**
  * Purges the records that `shouldDrop` selects, and rotates the affected keys, which makes old copies of the store unreadable. By
- * default it purges the markers that erasures leave for each affected scope. If `all` is true, it rotates every key, even if
+ * default it selects the markers that an erasure leaves, one for each affected scope. With `all`, it rotates every key, even if
  * there is nothing to purge.
  */
 export async function purgeAndRotate(
@@ -154,7 +155,7 @@ export async function purgeAndRotate(
 ): Promise<void> {
   const host = hostIdFromAddress(address);
   const sealing = keys === null ? null : { keys, segmentOf: encryptionSegment };
-  // To purge only markers from an unencrypted store, no other record has to be rewritten, so the large tables are not read.
+  // In an unencrypted store, purging the markers rewrites no other record, so the large tables need not be read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
   const skippedTables = keys === null && shouldDrop === isErasureMark ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
   await renewStore(
@@ -166,7 +167,7 @@ export async function purgeAndRotate(
       removeIndex(join(home, 'memory', `${name}.index`)); // the index contains the text too, and is rebuilt on demand
       const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
       purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
-      // Rotate neither the signing seed nor the vectors' key, although they are in the same key file.
+      // The signing seed and the vectors' key are in the same key file, but must not be rotated here.
       const used = new Set([
         ...(keys?.segments ?? []),
         ...records.map(({ room, table, key }) => encryptionSegment(room, table, key)!),
@@ -184,9 +185,11 @@ function isErasureMark({ table }: StoredWrite): boolean {
 }
 
 /**
- * Returns a predicate for the segments that may have held erased text: the segments of the erased scopes' operations and
- * memories, and every segment that belongs to no scope. The key of an `erased` record is a scope's 16-digit id, and a `log`
- * record's key starts with `<scope id>/<log id>`.
+ * Returns a predicate for the segments that may have held erased text:
+ * - those of the erased scopes' operations and memories;
+ * - every segment that belongs to no scope.
+ *
+ * The key of an `erased` record is a scope's 16-digit id, and the key of a `log` record starts with `<scope id>/<log id>`.
  */
 function affectedSegments(records: readonly StoredWrite[], erased: readonly StoredWrite[]): (segment: string) => boolean {
   const scopes = new Set(erased.map(({ key }) => key));

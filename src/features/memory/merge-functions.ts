@@ -1,6 +1,6 @@
 /**
  * Wraps the user's functions for resolving memory conflicts: `onConflict`, and the custom rules in `config.conflicts`. A conflict
- * is a memory with concurrent revisions, called its *sides*. A *verdict* resolves it, by choosing a side or giving a new text. If
+ * is a set of contradicting values, called its *sides*. A *verdict* here resolves it, by choosing a side or giving a new text. If
  * a user's function fails, the conflict stays open and a process warning is emitted.
  */
 import { runInNewContext } from 'node:vm';
@@ -77,6 +77,7 @@ function guardedRule(kind: string, custom: CustomRule): CustomRule {
     if (failed.has(key)) return '';
     let problem: string;
     try {
+      // The `vm` call only serves to put a timeout on synchronous code.
       const text: unknown = runInNewContext('run()', { run: () => custom(revisions) }, { timeout: RULE_MS });
       if (typeof text === 'string' && text.trim() !== '' && text.length <= memory.TEXT_CHARS_MAX) return text;
       if (text instanceof Promise) text.catch(() => {});

@@ -1,12 +1,14 @@
 /**
- * The part of the memory actor that handles an agent's requests on individual memories: learn, record an episode, attend (add a
- * short-lived `instant` memory), revise, archive, retract, erase, promote to a wider scope, refine a skill (a procedural memory),
- * and verify another agent's memory. Retracting, or withdrawing, deletes a memory but leaves its text in the log. Erasing removes
- * the text too.
+ * The part of the memory actor that handles an agent's requests on individual memories:
+ * - learn a memory, record an episode (`experience`), or add a short-lived `instant` memory (`attend`);
+ * - revise or archive a memory, or promote it to a wider scope;
+ * - retract (withdraw) a memory, which leaves its text in the log, or erase it, which removes the text too;
+ * - add a version of a skill (`refine`), which is a procedural memory, or record whether it worked (`tried`);
+ * - verify another agent's memory.
  *
- * This part checks access, and takes the author from the request's sender (`speaker`). A memory's authority (the cap on its
- * confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope belongs to one
- * conversation or process of an agent, or to one end user.
+ * This part checks access and policy (`rights`), and takes the author from the request's sender (`speaker`). A memory's authority
+ * (the cap on its confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope
+ * belongs to one conversation or process of an agent, or to one end user.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
@@ -166,14 +168,17 @@ export class EntryRequests implements MemoryPart {
     if ('ok' in draft) return draft;
     const status = input.status ?? ((input.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
     const { type = 'semantic', text = '', subject = null, tags = [] } = input;
+    // If the scope is split into sub-scopes (partitions), choose one. Otherwise this is the scope itself.
     const part = choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
     const scope = this.#scopes.getForCreate(part, draft, out);
     return toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft }, now));
   }
 
   /**
-   * Checks access and policy, that this host is the scope's single writer (its primary) if the scope has one, and that this host
-   * is in the scope's region. Returns the error, or null if the write is allowed.
+   * Returns an error if the write is not allowed, or else null. It checks, in this order:
+   * 1. The sender's access to the scope, and the policy.
+   * 2. For a scope with a single writer (its primary), that this host is that writer.
+   * 3. For a scope that is restricted to a region, that this host is in it.
    */
   #checkWrite(requester: Requester, name: string, incoming: MessageTurn): memory.MemoryAnswer | null {
     const { out, now } = incoming;
@@ -291,6 +296,7 @@ export class EntryRequests implements MemoryPart {
     const { speaker: requester, out } = incoming;
     const scope = this.#readableScope(id, requester);
     const entry = scope?.read(id) ?? null;
+    // An unreadable memory can still be erased if its text or its copies remain.
     if (scope === null || (entry === null && !(copies && this.erasures.hasRemains(scope, id)))) {
       return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
     }
@@ -369,8 +375,8 @@ export class EntryRequests implements MemoryPart {
   }
 
   /**
-   * Records whether another agent's memory (the claim) is correct. The result is stored as an ordinary memory, and the claim's
-   * status is updated. An author cannot verify their own claim.
+   * Records whether another agent's memory (`claim`) is correct. The result is stored as an ordinary memory, and the status of
+   * the verified memory is updated. Authors cannot verify their own memories.
    */
   #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
@@ -384,6 +390,7 @@ export class EntryRequests implements MemoryPart {
     const status = holds ? 'verified' : 'assumed';
     if (claim.status !== status) {
       const scope = this.#scopes.getForWrite(claim.scope, out);
+      // The hash ties the status to the current content, so that it lapses if the memory is revised.
       scope.change(id, [{ field: 'status', set: [status, contentHash(claim)] }], now);
     }
     return answer;
@@ -391,8 +398,8 @@ export class EntryRequests implements MemoryPart {
 }
 
 /**
- * The relations of the memories that record a verification: the claim was confirmed, or refuted. Such a memory's subject is the
- * claim's author, and its object is the claim's id.
+ * The relations of the memories that record a verification: confirmed (`holds`) or refuted (`fails`). The subject of such a
+ * memory is the author of the verified memory, and its object is that memory's id.
  */
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
@@ -426,6 +433,7 @@ function redacted(from: memory.EngramRecord, transform: memory.Transform): memor
 }
 
 export function toWriteAnswer(scope: EntryScope, written: WriteResult): memory.MemoryAnswer {
+  // `token` is the id of the write itself. A recall can pass it as `after` to wait for this write.
   if (written.ok) return { ok: true, id: scope.entryId(written.record), scope: scope.name, token: scope.entryId(written.dot) };
   return errorAnswer(REASONS[written.reason] ?? 'invalid', written.message);
 }

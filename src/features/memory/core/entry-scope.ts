@@ -98,7 +98,10 @@ interface Group {
   readonly all: Map<LocalDot, string>;
   /** The members that are compared, newest first. Every replica selects the same ones. */
   newest: readonly LocalDot[];
-  /** The values of the `newest` members that have a `validFrom`. Such a value ends the validity of earlier values. */
+  /**
+   * The values of the `newest` members that have a `validFrom`. Such a value replaces earlier ones from that date on, so
+   * `withDerivedEnd` uses this list to give those a `validTo`.
+   */
   starts?: readonly DatedValue[];
 }
 
@@ -118,8 +121,8 @@ export class EntryScope {
   readonly scope: Scope;
   readonly logs: ScopeLogs;
   /**
-   * Whether this host may start writing to a new log. A replica that has not loaded all stored logs replaces this function with
-   * one that checks that the store has no log of that name.
+   * Whether this host may start writing to a new log. A replica that has not loaded all stored logs cannot tell which names are
+   * taken, so it replaces this function with one that checks the store.
    */
   mayStartLog: (log: Log) => boolean = () => true;
   readonly #keys: KeyPair;
@@ -132,7 +135,7 @@ export class EntryScope {
   readonly #dependents: LargeMap<string, SourceDependents> = new LargeMap();
   /** Open conflicts, by entry id or group key. */
   readonly #conflicts: Map<string, FoundConflict> = new Map();
-  /** By group, the member that the conflict rule selected. */
+  /** By group, the member that won under the conflict rule. The others are shown as archived. */
   readonly #chosen: LargeMap<string, LocalDot> = new LargeMap();
   readonly #backlog: Backlog = new Backlog();
   /** Records written locally since the last `refresh`. */
@@ -258,8 +261,9 @@ export class EntryScope {
     if (dot === null) return false;
     const [log, sequence] = [this.scope.logs[Math.floor(dot / DOTS_PER_LOG)]!, dot % DOTS_PER_LOG];
     if (sequence >= log.length || this.#rules.speaker(log.name.author, author) !== author) return false;
-    // Compaction has dropped the creating operation.
+    // Compaction has dropped the creating operation, so its author field cannot be checked.
     if (log.row(sequence) === -1) return true;
+    // The id names an operation that changed another record, and so created none.
     if (this.scope.fold.targetRecord(dot) !== dot) return false;
     // Read all fields of the creating operation, including those that were overwritten since.
     const createdItems = liveItems({ live: [dot, 0xffff_ffff] }, this.scope.logs);
@@ -417,6 +421,7 @@ export class EntryScope {
     for (const source of sources) this.#trackSource(source, parseEntryId(this.scope, source)).records.add(record);
     const dependents = this.#dependents.get(id);
     const authority = derived?.engram.authority ?? 1000;
+    // If other memories cite this one and its authority has changed, their entries are stale too.
     if (dependents !== undefined && dependents.authority !== authority) {
       dependents.authority = authority;
       this.#backlog.enqueueLazily(dependents.records.values());
@@ -499,8 +504,8 @@ export class EntryScope {
   }
 
   /**
-   * Computes a record's authority. With `cachedOnly`, only the sources in `#dependents` are considered, which avoids recursion.
-   * The other sources take effect once they have been derived.
+   * Computes a record's authority: the lowest of its own and that of its sources. `cachedOnly` avoids recursion by considering
+   * only the sources that are already in `#dependents`. The others take effect once they have been derived.
    */
   #authority(record: LocalDot, cachedOnly = false): number | null {
     const provenance = readProvenance(this.scope, record, this.#choiceForType, this.#rules);
@@ -519,12 +524,14 @@ export class EntryScope {
     const entry = withDerivedEnd(this.#groups.get(group)?.starts ?? [], ungroupedEntry);
     const conflict = this.#conflicts.get(group);
     const rule = conflict === undefined ? null : this.#conflictRule(conflict.kind);
-    const staysOpen = rule === 'fork' || typeof rule === 'object'; // a custom rule only merges revisions of one memory
+    // A custom rule (an object) only merges revisions of one memory.
+    const staysOpen = rule === 'fork' || typeof rule === 'object';
     if (staysOpen && conflict?.sides.some((each) => each.engram === entry.id) === true) {
       return { ...entry, contested: true, values: conflict.sides.map(formatAnswer) };
     }
     const chosen = this.#chosen.get(group);
-    // The members that the rule did not select appear as archived, and can still be read.
+    // The members that the rule did not select appear as archived, and can still be read. A fact that has just been given an end
+    // date is exempt, because it is history and not a loser.
     return chosen === undefined || chosen === record || entry !== ungroupedEntry ? entry : { ...entry, archived: true };
   }
 
@@ -579,9 +586,9 @@ export class EntryScope {
   }
 
   /**
-   * Returns the conflict among a group's members, if any, and records in `#chosen` which member the conflict rule selects. Facts
-   * conflict if their objects differ and their validity periods overlap. Skill versions conflict if more than one has no
-   * successor.
+   * Returns the conflict among a group's members, if any, and records in `#chosen` which member the conflict rule selects.
+   * - Facts conflict if their objects differ and their validity periods overlap.
+   * - Skill versions conflict if more than one has no successor.
    */
   #groupConflict(group: string, members: readonly Member[]): FoundConflict | null {
     const isSkillGroup = group.startsWith('skill ');
@@ -672,9 +679,9 @@ function newestFirst(a: LiveAnswer, b: LiveAnswer): number {
 }
 
 /**
- * Scores a skill version's success rate, in thousandths. It is the mean of a Beta distribution whose prior has the weight of two
- * trials, centred on the previous version's score or, for a first version, on the author's confidence. A new version therefore
- * gets tried, and is abandoned if it fails.
+ * Estimates a skill version's success rate, in thousandths. Two imaginary trials are added to the real ones (a Beta prior). They
+ * score as much as the previous version or, for a first version, as the author's confidence. A new version therefore gets tried,
+ * and is abandoned if it fails.
  */
 function skillScore({ engram: entry, answer, improves }: Member, members: readonly Member[], depth = 0): number {
   const before = depth < GROUP_MAX ? members.find((each) => each.engram.id === improves) : undefined;

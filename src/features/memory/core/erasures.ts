@@ -60,7 +60,7 @@ export type ErasureReport = {
  *
  * - `copy`: erase the memory and its own copies.
  * - `alone`: erase only the memory.
- * - `follower`: the memory lists the erased memory as a source. Erase it if it turns out to be a consolidation.
+ * - `follower`: the memory lists the erased memory as a source. Erase it only if it turns out to be a consolidation.
  * - `rest`: the memory is already erased. Erase the operations that arrived for it afterwards.
  */
 type TaskKind = 'copy' | 'alone' | 'follower' | 'rest';
@@ -73,6 +73,7 @@ interface Task {
 
 /** One erasure, shared by its tasks, with the totals for its report. After a restart the tasks continue without a report. */
 interface Job {
+  /** Who asked for the erasure. Its tasks run with that sender's permissions. */
   readonly speaker: Requester;
   /**
    * The erased memory's `contentKey`, which is equal for memories with the same content. Null if it is not known on this host.
@@ -89,6 +90,9 @@ export class Erasures {
   readonly #scopes: ScopeRegistry;
   readonly #policy: PolicyCheck;
   readonly #host: Requester;
+  /**
+   * Finds a memory's followers: the memories that contain its text (it is in their `originals`) or cite it (in their `sources`).
+   */
   readonly #copies = new CopyIndex();
   readonly #tasks: Map<string, Task> = new Map();
   readonly #jobs: Map<string, Job> = new Map();
@@ -135,6 +139,9 @@ export class Erasures {
     return true;
   }
 
+  /**
+   * Indexes the changed memories, and schedules the erasure of any that is a copy of an erased one. `turn` is null at startup.
+   */
   changed({ engrams, gone }: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
     for (const entry of engrams) {
       const originals = this.#copies.index(entry);
@@ -179,8 +186,8 @@ export class Erasures {
   }
 
   /**
-   * Handles a memory that was deleted. If it was erased and that has not been handled yet, as when a peer erased it, schedules
-   * the erasure of its remaining text and its copies.
+   * Handles a memory that was deleted. If the erasure came from elsewhere, such as a peer, this schedules the erasure of its
+   * remaining text and its copies.
    */
   #onDeleted(id: string, turn: Turn): void {
     const scope = this.#scopes.findByEntryId(id);
@@ -238,8 +245,8 @@ export class Erasures {
   }
 
   /**
-   * Returns the memories that this one was made from: its sources if they all have the same content (a consolidation), or else
-   * the contradicting memories that were merged into it.
+   * Returns the memories whose text this one was made from. For a consolidation, these are its sources, which all have the same
+   * content. For any other memory, they are the sides of a conflict that were merged into it, if any.
    */
   #constituents(scope: EntryScope, entry: memory.EngramRecord, requester: Requester): readonly memory.EngramRecord[] {
     if (!mayRead(requester, scope.name, this.#scopes.settings(scope.name))) return [];
@@ -261,8 +268,9 @@ export class Erasures {
   }
 
   /**
-   * Whether a memory is a consolidation: its remaining sources all have its own content or, if none remains, its content is that
-   * of the erased memory. The content is compared because earlier releases did not mark consolidations.
+   * Whether a memory is a consolidation. Earlier releases did not mark consolidations, so the content decides:
+   * - If some of its sources remain, they must all have the same content as the memory.
+   * - If none remains, the memory must have the same content as the erased one (`gist`).
    */
   #isConsolidation(scope: EntryScope, id: string, { gist }: Job): boolean {
     const entry = scope.read(id);

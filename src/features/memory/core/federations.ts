@@ -101,7 +101,9 @@ export class Federations implements MemoryPart {
 
   readonly #locations: Map<string, AgentLocation> = new Map();
   readonly #pendingWrites: Map<string, readonly PendingWrite[]> = new Map();
-  /** By federation and agent, how many of the hosts that were sent a join request have not refused it yet. */
+  /**
+   * By federation and agent, how many hosts have yet to answer the join request. A refusal is final only once all have refused.
+   */
   readonly #openApplications: Map<string, number> = new Map();
 
   constructor(scopes: ScopeRegistry, syncs: PeerSync, config: MemoryConfig, host: string, key: Uint8Array, boxes: KeyBoxes) {
@@ -158,8 +160,10 @@ export class Federations implements MemoryPart {
   }
 
   /**
-   * Returns an agent's host, or null if it is unknown. A federation membership takes precedence. Otherwise it is the host that
-   * last wrote to the agent's scope, or the host that an operator reported, whichever is more recent.
+   * Returns an agent's host, or null if it is unknown. In order of precedence:
+   * 1. The host of its membership in a federation.
+   * 2. The host that last wrote to the agent's scope, or the host that an operator reported, whichever is more recent.
+   * 3. This host, if it has an instance scope of the agent.
    */
   locateAgent(agent: string): string | null {
     for (const id of this.#federations.keys()) {
@@ -242,7 +246,10 @@ export class Federations implements MemoryPart {
     if (turn !== null) for (const id of ledHere) this.timer(`${this.name}/${id}`, turn);
   }
 
-  /** Writes queued control entries, or applies a federation's control scope to the settings of its two scopes. */
+  /**
+   * Handles a federation's two timers. One writes queued control entries. The other derives the settings of `control/<id>` and
+   * `collective/<id>` from the current membership and rules.
+   */
   timer(key: string, turn: Turn): void {
     if (key.startsWith(PENDING_WRITES_TIMER)) return this.#queueWrites(key.slice(PENDING_WRITES_TIMER.length), [], turn);
     const id = key.slice(this.name.length + 1);
@@ -379,6 +386,7 @@ export class Federations implements MemoryPart {
   #grantKeys(id: string, member: memory.FederationMember, turn: Turn): void {
     const { sealed } = this.#federations.get(id)!.rules;
     const { latest } = this.#scopes.groupKeysFor(`collective/${id}`);
+    // Keys go to hosts, so nothing is needed if another reading member runs on the same host.
     const hostHasKey = this.members(id).some(({ key, role }) => key === member.key && role !== 'relay');
     if (sealed === undefined || member.role === 'relay' || hostHasKey) return;
     if (sealed === 'later')
@@ -400,7 +408,7 @@ export class Federations implements MemoryPart {
   /** Adds control entries to the durable queue and writes the first few. A timer writes the rest. */
   #queueWrites(id: string, more: readonly PendingWrite[], { now, out }: Turn): void {
     const before = this.#pendingWrites.get(id) ?? [];
-    // New entries go first, so that no member waits long for the key that is in use.
+    // New entries go first, so that the newest key, which is the one in use, reaches its members soonest.
     const all = [...more, ...before];
     for (const write of all.slice(0, WRITES_PER_TURN)) {
       if ('number' in write) {
@@ -443,7 +451,8 @@ export class Federations implements MemoryPart {
     this.#notify(joined, out);
     const name = `control/${id}`;
     if (!accepted || this.#scopes.settings(name).members !== null) return null;
-    // Only the prefix of the founder's key is known, from the id. That is all that the control scope's access rule checks.
+    // The federation's id reveals only the first 16 digits of the founder's key, so pad the rest. The access rule of a control
+    // scope checks only those digits.
     const founder = { host: envelope.source, key: id.slice(-16).padEnd(64, '0'), region };
     this.#scopes.configure(name, { ...DEFAULT_SCOPE_SETTINGS, replicas: [founder], region }, now, out);
     this.#syncs.onScopeChanged(this.#scopes.getForWrite(name, out), incoming);
@@ -512,6 +521,7 @@ export class Federations implements MemoryPart {
     if (member.key === this.#key) return errorAnswer('invalid', `${target} leads ${id}, or runs on the leader's host`);
     const logs = this.#scopes.get(`collective/${id}`)?.scope.logs.filter(({ name }) => hex(name.author) === member.key) ?? [];
     const cuts = Object.fromEntries(logs.map((log) => [log.name.epoch, log.signed]));
+    // A member that was admitted directly is stored under its agent and host, and one that was invited under its agent alone.
     const subject = this.#federations.get(id)!.standings.has(`${agent} ${host}`) ? `${agent} ${host}` : agent;
     this.#writeControlEntry(id, subject, MEMBER, { former: { agent, key: member.key, cuts } }, now, out);
     this.#rekey(

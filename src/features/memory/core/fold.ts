@@ -5,18 +5,26 @@
  * live until another valid operation supersedes it. A set of one operation's items is a 32-bit mask. A `LocalDot` (log index
  * times `DOTS_PER_LOG`, plus sequence number) identifies an operation, or the record that it created.
  *
- * - `record.live` is a flat list of dot and mask pairs. A record that never changed is stored as just its mask, a number.
- * - `record.bare` lists operations that have no live items but supersede others, so that an erasure can find those others.
- * - `operation.supersedes` is a flat list of triples: log number (an index into `log.logs`), sequence and mask. `creationMask`
- * has the items of the record's creation that the operation supersedes.
- * - Before a log's compaction point (`log.base`), only the operations in `log.kept` remain. They are called rows.
- * - `log.records` has the records created from `log.base` up to `log.folded`, and `log.early` has the log's other records.
- *
  * Only causality decides what is live. Timestamps matter only when concurrent values are read. Operations of different logs may
- * arrive in any order. If an operation is superseded before it has arrived, `record.early` remembers that until it arrives.
+ * arrive in any order.
  *
- * A 64-bit digest (`low`, `high`) of every record is kept in a set-reconciliation sketch, so that two replicas can find their
- * differences even if they compacted their logs differently.
+ * A record:
+ * - `live` is a flat list of dot and mask pairs. To save RAM, a record that never changed is stored as just its mask, a number.
+ * - `early` has the masks of operations that were superseded before they arrived.
+ * - `bare` lists operations that have no live items but supersede others, so that an erasure can find those others.
+ * - `low` and `high` are its 64-bit digest. All digests are kept in a set-reconciliation sketch, so that two replicas can find
+ * their differences even if they compacted their logs differently.
+ *
+ * An operation:
+ * - `recordLog` and `recordSeq` name the operation that created its record. `creationMask` has the items of that one which it
+ * supersedes.
+ * - `supersedes` has the other items that it supersedes, as flat triples: log number (an index into `log.logs`), sequence and
+ * mask.
+ *
+ * A log:
+ * - `base` is its compaction point. Of the earlier operations, only those in `kept` remain. They are called rows.
+ * - `folded` counts its applied operations, and `foldable` its valid ones.
+ * - `records` has the records created from `base` up to `folded`, and `early` has the log's other records.
  */
 import { LargeMap, RibltSketch } from '../../../core/structures/index.ts';
 import type { Backlog } from './backlog.ts';
@@ -47,8 +55,8 @@ export class Fold {
   #isSketching = true;
 
   /**
-   * The state is written to `folded`. Normally that is the array of logs itself. `refold` passes a separate array, so that it can
-   * build a new state while the old one is in use.
+   * The state is written to `folded`, one element for each log. Normally those elements are the logs themselves. `refold` passes
+   * a separate array, so that it can build a new state while the old one is in use.
    */
   constructor(rules: FoldRules, folded: FoldedLog[]) {
     this.#rules = rules;
@@ -134,8 +142,8 @@ export class Fold {
   }
 
   /**
-   * Applies the supersessions of one compacted operation. This is needed because its targets can be rows of a log that was
-   * compacted earlier, whose masks do not reflect this operation yet.
+   * Removes the items that one compacted operation supersedes. The masks of the rows do not always show that already, because the
+   * target may be in a log that was compacted earlier.
    */
   #applyCompactedSupersessions(log: Log, sequence: number): void {
     const recordDot = this.targetRecord(makeDot(log.index, sequence)); // also reads the operation into `#operation`
@@ -150,8 +158,8 @@ export class Fold {
     };
     if (creationMask !== 0) applyToTarget(recordLog, recordSeq, creationMask);
     for (let i = 0; i < supersedes.length; i += 3) applyToTarget(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
-    // If this operation has no live items itself, list it in `record.bare`. Compaction may have dropped the later operations that
-    // lead to it, and `recordOperations` must still find the rows that it supersedes.
+    // If this operation has no live items itself, list it in `record.bare`. An erasure finds a record's operations by following
+    // supersessions backwards (`recordOperations`), and compaction may have dropped the ones that led here.
     const dot = makeDot(log.index, sequence);
     const hasNoLiveItems = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
     if (record !== null && hasNoLiveItems && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
@@ -281,6 +289,7 @@ export class Fold {
       mask = (mask & ~early) >>> 0;
       record.early!.delete(dot);
       if (record.early!.size === 0) record.early = null;
+      // Its erasure arrived first, so drop the payload now.
       if (log.erasing.has(sequence) && early === ALL) log.strip(sequence);
     }
     if (mask !== 0) addLive(record, dot, mask);
@@ -335,8 +344,8 @@ export class Fold {
       else live[i + 1] = left;
       return;
     }
-    // The target is not live. If it has not been folded yet, remember the mask. Otherwise it is already superseded or belongs to
-    // another record.
+    // The target is not live. If it has not been folded yet, remember the mask until it is. If it has, it is already superseded
+    // or belongs to another record.
     if (dot % DOTS_PER_LOG < this.#stateFor(Math.floor(dot / DOTS_PER_LOG)).folded) return;
     record.early ??= new Map();
     record.early.set(dot, ((record.early.get(dot) ?? 0) | mask) >>> 0);

@@ -154,6 +154,7 @@ function writeBranch(writer: ByteWriter, { headers, hashes, ms, count, signature
 
 function readBranch(reader: ByteReader): Branch | null {
   const length = reader.varint();
+  // Each operation takes at least a length byte and a 32-byte hash, so a false count cannot force a long loop.
   if (length === 0 || length * 33 > reader.end - reader.at) return null;
   const headers: Uint8Array[] = [];
   const hashes: Uint8Array[] = [];

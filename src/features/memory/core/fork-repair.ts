@@ -20,8 +20,10 @@ import { KINDS, type LogName, OperationReader, writeHeader } from './operation.t
 import type { Scope } from './scope.ts';
 
 /**
- * Repairs the branches that these keys signed, and returns how many operations were signed again. For every repaired branch,
- * whoever repaired it, the payloads are also removed from the frozen log, because a later erasure would reach only the new log.
+ * Repairs the branches that these keys signed, and returns how many operations were signed again.
+ *
+ * Once a branch is repaired, here or on another replica, its payloads are also removed from the frozen log. A later erasure would
+ * reach only the new log, and so miss them.
  */
 export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
   let operations = 0;

@@ -24,8 +24,8 @@ export class LazyScope {
   /** The ids (tags) of the logs that tails have written, or have found to exist in the store already. */
   readonly #tags: Set<string> = new Set();
   /**
-   * Log records that were written but may not be committed yet. Each has the summary's operation count at the time of writing.
-   * Once the stored summary has reached that count, the record is known to be committed.
+   * Log records that were written but may not be committed yet, so that `logs` can include them. `operations` is the summary's
+   * operation count at the time of writing. A record is known to be committed once the stored summary has reached that count.
    */
   readonly #written: Map<string, { readonly value: string | null; readonly operations: number }> = new Map();
 

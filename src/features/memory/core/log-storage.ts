@@ -147,8 +147,8 @@ export class ScopeLogs {
       loadSegment();
     });
     for (const [key, proof] of forks) if (!this.#scope.takeFork(proof, now)) damaged.push(key);
-    // Loading marks every log as changed. Keep that mark only on logs from which loading removed erased payloads, so that they
-    // are stored again. Earlier releases left such payloads in the store when another host had erased them.
+    // Loading flags every log as changed. Keep the flag only where loading has removed erased payloads, so that those logs are
+    // stored again without them. Earlier releases left such payloads in the store when another host had erased them.
     for (const log of this.#scope.changed) if (log.rewritten.size === 0) this.#scope.changed.delete(log);
     return { operations, damaged };
   }
@@ -197,7 +197,8 @@ export class ScopeLogs {
   #append(log: Log, chunks: Chunk[], put: PutLog): void {
     let from = chunks.at(-1)?.to ?? log.base;
     if (log.signed === from) return;
-    // Find the trailing chunks to merge. The first `keptCount` chunks stay as they are, and a merge can cascade up the levels.
+    // Find the trailing chunks to merge with the new operations. The first `keptCount` chunks stay as they are. A merge at one
+    // level can complete the next level, like a carry in addition.
     let [keptCount, level] = [chunks.length, 0];
     for (let candidateLevel = 0; candidateLevel < LEVELS; candidateLevel++) {
       const start = chunks.findLastIndex((chunk) => chunk.level > candidateLevel) + 1;

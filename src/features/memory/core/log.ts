@@ -69,7 +69,7 @@ export type LogRefusal = 'bytes' | 'signature' | 'full' | 'gap' | 'frozen' | 'qu
 export interface Usage {
   operations: number;
   bytes: number;
-  /** How many logs the author referred to that were unknown at the time. Each one is charged to its quota. */
+  /** How many logs the author referred to that were unknown at the time. Each is charged to its quota, because it takes RAM. */
   invented: number;
 }
 
@@ -95,7 +95,10 @@ export class Log implements FoldedLog {
   keptMasks: Uint32Array = new Uint32Array(0);
   /** How many other logs the compacted operations referred to. They are the first entries of `logs`, after the log itself. */
   keptNames = 0;
-  /** All replicas agree on this many operations. A fork found later freezes the log no earlier than here. */
+  /**
+   * The length up to which the history is settled, because it has been compacted. A fork found later freezes the log no earlier
+   * than here.
+   */
   agreedLength = 0;
   /** How many operations have been folded (applied) into the scope's state. */
   folded = 0;
@@ -121,10 +124,11 @@ export class Log implements FoldedLog {
    */
   readonly logs: number[];
   readonly numbers: Map<number, number>;
+  /** The sequence numbers of the operations whose payloads are replaced by hashes. */
   readonly stripped: Set<number> = new Set();
   /** Sequence numbers that an authorized erase operation targets, whether or not they have arrived. */
   readonly erasing: Set<number> = new Set();
-  /** The signed heads that are retained, in ascending order of length. */
+  /** The signed heads that are retained (marks), in ascending order of length. */
   readonly marks: SignedHead[] = [];
   /**
    * The records that this log's operations created, by sequence number, from `base` up to `folded`. `early` has the records that
@@ -231,9 +235,9 @@ export class Log implements FoldedLog {
     from.bytes = this.bytes;
     from.at = this.starts[row]!;
     from.end = this.starts[row + 1]!;
-    // A header's timestamp is relative to the previous operation, which compaction may have dropped. For a compacted operation
-    // the decoded timestamp is therefore meaningless, and callers must use `stamp`. The count -1 only lets the header pass
-    // validation.
+    // A header stores its timestamp relative to the previous operation, which compaction may have dropped. The timestamp decoded
+    // for a compacted operation is therefore meaningless, and callers must use `stamp`. The previous count is given as -1 only so
+    // that the header passes validation.
     const hasNoPredecessor = sequence === 0 || row < this.kept.length;
     const isValid = into.readHeader(
       from,
@@ -342,8 +346,8 @@ export class Log implements FoldedLog {
   }
 
   /**
-   * Returns segments with about `bytesMax` bytes of operations in total, starting at `from`. The segments are short, so that the
-   * receiver gets the intermediate signatures. A log can be compacted only at a signature.
+   * Returns segments with about `bytesMax` bytes of operations in total, starting at `from`. Several short segments are sent
+   * instead of one long one, so that the receiver gets the intermediate signatures. It can compact the log only at a signature.
    */
   segments(from: number, bytesMax: number): readonly Segment[] {
     const segments: Segment[] = [];
@@ -487,6 +491,7 @@ export class Log implements FoldedLog {
     chains.lows.set(this.lows.subarray(from, to), rows.length);
     chains.highs.set(this.highs.subarray(from, to), rows.length);
     end = this.starts[to]! + shift;
+    // `records` must start at the new compaction point, so the earlier ones move to `early`.
     for (const [i, record] of this.records.slice(0, at - this.base).entries()) {
       if (record !== null) this.early.set(this.base + i, record);
     }

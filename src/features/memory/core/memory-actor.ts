@@ -8,10 +8,10 @@
  * An entry is the readable form of a memory, and is derived from its operations. Entries that are out of date wait in a backlog,
  * which is worked off in batches.
  *
- * The tables include the operations (`log`), the entries (`entry`), the position of the backlog (`unshown`), scope settings
+ * The tables include the operations (`log`), the entries (`engram`), the position of the backlog (`unshown`), scope settings
  * (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and `engram` are read on demand (see
  * `scope-registry.ts`). Pending recalls and in-memory indexes are not durable. The search index is outside the actor and reads
- * the `entry` table.
+ * the `engram` table.
  *
  * Writes are ordered by causality first and by timestamp second. How far a reader trusts an author is applied when a memory is
  * read.
@@ -150,10 +150,11 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   readonly #host: string;
   readonly #keys: KeyPair;
   readonly #stored: RecordSource | undefined;
+  /** Collects the effects of loading a scope, which can happen outside a turn, until a turn can perform them. */
   readonly #deferred: DeferredEffects = new DeferredEffects();
   /**
-   * By scope, stored records that are passed to the parts only once the scope is loaded. Passing them at startup would force the
-   * scope to load.
+   * By scope, the stored records that wait for that scope to be loaded. Passing them to the parts at startup would force it to
+   * load.
    */
   readonly #deferredRecords: Map<string, StoredRecord[]> = new Map();
   /** When the `BACKLOG_TIMER` timer is due, or null if it is not set. */
@@ -207,6 +208,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
         quota: fullConfig.quota,
         rules,
         folds,
+        // A scope may stay unloaded unless it has a single writer (a primary), or peers that sync with it in the background.
         isLazy: (name, settings) =>
           stored !== undefined && !settings.primary && (isOffline || eligibleHosts(name, settings).length === 0),
         deferred: this.#deferred.out,
@@ -312,6 +314,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
     if (question.ask === 'standing') return this.#agreements?.proposalStatus(question.id) ?? null;
     if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
+    // A snapshot merge, or joining a consensus group, also leaves entries to be derived.
     if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
     if (question.ask === 'busy')
       return this.#scopes.hasPendingWork || this.#entries.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
@@ -357,7 +360,8 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   #onScopeLoaded(scope: string, wasDormant: boolean): void {
     const records = this.#deferredRecords.get(scope) ?? [];
     this.#deferredRecords.delete(scope);
-    // A dormant scope has the default settings, and its `scope` record was skipped at startup.
+    // A dormant scope is one whose `scope` record was skipped at startup because it has the default settings. Give the parts that
+    // record now.
     if (wasDormant)
       records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
     for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
@@ -391,8 +395,8 @@ function requiredScope({ table, key }: StoredRecord): string | null {
 }
 
 /**
- * A verification is a memory that confirms or refutes another memory, the claim, whose id is its `object`. This adds those claims
- * to the list, so that evaluating a verification does not load the claim's scope.
+ * Adds the memories that the `watched` verifications refer to. A verification confirms or refutes another memory, whose id is its
+ * `object`. With that memory in the list, evaluating the verification does not have to load its scope.
  */
 function withVerifiedClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
   const entries = new Map(watched.map((each) => [each.id, each]));

@@ -63,7 +63,10 @@ export class OperationReader {
   creates = false;
   ms = 0;
   count = 0;
-  /** `recordLog` and `recordSeq` identify the operation that created the target record. */
+  /**
+   * `recordLog` and `recordSeq` identify the operation that created the target record. `creationMask` has the items of that
+   * operation which this one supersedes.
+   */
   recordLog = 0;
   recordSeq = 0;
   creationMask = 0;
@@ -105,6 +108,7 @@ export class OperationReader {
     const elapsed = (flags & MS) === 0 ? 0 : reader.varint();
     this.ms = ms + elapsed;
     this.count = (flags & COUNT) === 0 ? (elapsed > 0 ? 0 : count + 1) : reader.varint();
+    // The milliseconds must fit into 48 bits and the count into 16. Timestamps must increase within a log.
     if (((flags & MS) !== 0 && elapsed === 0) || this.ms > 281_474_976_710_655 || this.count > 65_535) return this.#fail(reader);
     if (elapsed === 0 && this.count <= count) return this.#fail(reader);
     this.recordLog = 0;

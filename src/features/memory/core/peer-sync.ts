@@ -51,8 +51,8 @@ export class PeerSync implements MemoryPart {
    */
   readonly #requested = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
   /**
-   * By peer and scope, the sync requests that were denied because the peer is outside the scope's region. The value is whether
-   * the denial has been recorded in the ledger.
+   * By peer and scope, the sync requests that were denied because the peer is outside the scope's region. The value is true once
+   * the denial is in the ledger, so that it is recorded only once.
    */
   readonly #regionDenials: Map<string, boolean> = new Map();
   /** Whether the timer for periodic syncs has been started. */
@@ -70,8 +70,10 @@ export class PeerSync implements MemoryPart {
   readonly #salt: string | null;
 
   /**
-   * `primaries` elects the single writer (the primary) of the scopes that have one, and is set if the hosts share a coordination
-   * store. `salt` is a fingerprint of the secret that salts the digests which replicas compare.
+   * - `rights` checks requests against the policy.
+   * - `primaries` elects the primary of each scope that has a single writer. It is null unless the hosts share a coordination
+   * store.
+   * - `salt` is a fingerprint of the secret that salts the sync's digests. It shows whether a peer has the same secret.
    */
   constructor(
     scopes: ScopeRegistry,
@@ -111,8 +113,8 @@ export class PeerSync implements MemoryPart {
   }
 
   /**
-   * Handles the timers. `sync/all` makes every loaded scope due, and `sync/moved` follows a change. Both then start a batch of
-   * due syncs.
+   * Handles the timers of health metrics, searches and syncs. `sync/all` is periodic and makes every loaded scope due, while
+   * `sync/moved` follows a change. Both then start a batch of due syncs.
    */
   timer(key: string, turn: Turn): void {
     if (key === HEALTH) return this.#measureHealth(turn);
@@ -319,7 +321,8 @@ export class PeerSync implements MemoryPart {
 
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
-      // No single memory causes this: one that is too large for a message is rejected when it is learned.
+      // Drop an oversized message. A single memory cannot cause this, because one that is too large is rejected when it is
+      // learned.
       if (bytes.length > MESSAGE_BYTES_MAX) continue;
       this.countTraffic(peer, 'sent', bytes.length, out);
       out.send({
@@ -413,7 +416,10 @@ export class PeerSync implements MemoryPart {
     return now - Math.max(equalAt, since);
   }
 
-  /** Returns the other hosts that replicate a scope. With a replication `factor`, only that many of the top-ranked hosts do. */
+  /**
+   * Returns the other hosts that replicate a scope. With a replication `factor`, only that many hosts do, in the order of
+   * `rankHosts`, which is the same on every host.
+   */
   peersFor(name: string): readonly string[] {
     const settings = this.#scopes.settings(name);
     const all = eligibleHosts(name, settings).filter((host) => host !== this.#host);

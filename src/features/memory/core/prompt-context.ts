@@ -30,9 +30,12 @@ interface Item {
 }
 
 /**
- * Builds the context. `attended` has the short-lived notes, newest first, and `found` the search results, best first. `gaps`
- * lists reasons why the results may be incomplete, and is copied to the output. In the output, `left` counts the memories that
- * did not fit.
+ * Builds the prompt text.
+ * - `attended`: the short-lived notes, newest first.
+ * - `found`: the search results, best first. A result's `from` is the original author of a copy.
+ * - `gaps`: reasons why the results may be incomplete. They are copied to the output.
+ *
+ * In the output, `engrams` has the ids of the included memories, and `left` counts those that did not fit.
  */
 export function buildContext(
   tokens: number,
@@ -96,6 +99,7 @@ function excerptLine({ id, text, notes, why }: Item, freeBytes: number, budget: 
   const share = Math.max(EXCERPT_BYTES_MIN, Math.floor(budget / EXCERPTS_PER_BUDGET));
   const bytes = Math.min(share, freeBytes - utf8Length(formatLine('……', all)));
   if (bytes < EXCERPT_BYTES_MIN) return null;
+  // `span` is the excerpt's length in characters. It starts a little before the best passage, but stays inside the text.
   const span = Math.floor((bytes * text.length) / utf8Length(text));
   const passage = Math.min(Math.max(0, text.length - span), Math.max(0, bestPassage(text, why, span) - Math.floor(span / 8)));
   // Do not start in the middle of a surrogate pair.

@@ -64,7 +64,10 @@ export class Recalls implements MemoryPart {
     ];
   }
 
-  /** A request can name a write (`request.after`) that it must see. This resumes the requests whose write has become visible. */
+  /**
+   * Resumes the requests that were waiting for a write. A request can name a write that it must see (`request.after`), and waits
+   * until that write is visible on this host.
+   */
   resumeWaiting(turn: Turn): void {
     for (const [key, pending] of this.#pending) {
       if (pending.request.after === undefined || !this.#isVisible(pending.request.after)) continue;

@@ -3,7 +3,8 @@
  * `sync-session.ts` decides when to send them.
  *
  * A scope has many logs. A log's 8-byte id is held as two integers, `low` and `high`. Its head is its latest signed hash, and a
- * segment is a signed range of it. A log is frozen if its author signed two histories (a fork), which a fork proof shows.
+ * segment is a signed range of it. `base` is its compaction point, `folded` counts its applied operations, and `foldable` its
+ * valid ones. A log is frozen if its author signed two histories (a fork), which a fork proof shows.
  *
  * `wants` is a request, and `delta` is its reply. A frontier is a request that lists the signed length of every log. With many
  * logs, replicas instead compare a sketch of the logs' heads: a rateless invertible Bloom lookup table (RIBLT), whose cells
@@ -15,11 +16,11 @@
  *   A ── delta ──────────────────────────────▶ B    A ── wants ──▶ B, then as on the left
  *
  *   wants     u8 (1 = also send all unlisted logs) · entries · 8-byte digests of heads whose logs the sender does not know
- *   entry     log id (8 bytes) · signed length * 2, + 1 if frozen · if u8 is 1, 4 bytes of the head or the fork position
+ *   entry     log id (8 bytes) · signed length * 2, + 1 if frozen · in a frontier, 4 bytes of the head or the fork position
  *   delta     u8 1 · fork proofs · segments
  *
- * An operation can arrive `stripped`, with a hash in place of its payload (its values). Unless the operation was erased, the
- * payload counts as withheld, and is requested individually:
+ * An operation can arrive `stripped`, with a hash in place of its payload (its values). Unless the operation was erased
+ * (`log.erasing`), the payload counts as withheld, and is requested individually:
  *
  *   wants     u8 2 · positions
  *   delta     u8 2 · positions, each with the length and bytes of its payload
@@ -73,6 +74,7 @@ export function compareHeads(scope: Scope, cells: Uint8Array): HeadComparison {
     const hasAllCells = cells.length / RIBLT_CELL_BYTES >= scope.heads.cells;
     return { ok: false, reason: decoded.reason === 'more' && !hasAllCells ? 'more' : 'frontier' };
   }
+  // The heads that only one side has. In each, `low` is the first half of the log's id, and `high` is a hash of its head.
   const { mine, theirs } = decoded;
   const logs = new Set<Log>();
   for (const [i, low] of mine.low.entries()) {
@@ -144,7 +146,8 @@ export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: numbe
     const { signed } = log;
     if (signed > length) send(log, length);
     else if (signed === length && !isFrozenHere && !frozen) {
-      // With equal lengths but different heads, the log has forked. Send all of it, so that the peer can find where.
+      // Equal lengths with different heads mean a fork. Send the whole log, so that the peer can find where. A request without a
+      // head lists only logs that are already known to differ.
       if (head === null || (signed > 0 && head !== log.lowAt(signed - 1))) send(log, 0);
     }
     if (signed < length || (frozen && !isFrozenHere)) missing.push({ low, high, length: signed, frozen: isFrozenHere });
@@ -309,9 +312,12 @@ export function splitDelta(
 }
 
 /**
- * Builds a request for a peer whose log heads are equal but whose state differs. `cells` is the peer's sketch of its records (the
- * states of its memories). The request asks for the rest of each log that is not fully applied here, and for all of each log that
- * contributes to a differing record. Yields the number of records examined, once per log.
+ * Builds a request for a peer that has the same log heads but a different state. `cells` is the peer's sketch of its records (the
+ * states of its memories). The request asks for:
+ * - the rest of each log that is not fully applied here;
+ * - the whole of each log that contributes to a differing record, or of every log if the sketch cannot be decoded.
+ *
+ * After each log, it yields the number of records examined, so that the caller can pause.
  */
 export function* compareStates(scope: Scope, cells: Uint8Array): Generator<number, Uint8Array> {
   const decoded = scope.fold.sketch.decode(cells);
@@ -334,9 +340,9 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
 }
 
 /**
- * Builds a request for the whole of each log whose segment did not continue the local copy, or returns null if there is no such
- * log. Either the sender forged the segment, or the log has forked and the whole log will prove it. Send this request only once
- * per exchange, because a forged log would just be rejected again.
+ * Builds a request for the whole of each log whose segment failed verification, or returns null if there is none. Either the
+ * sender forged the segment, or the log has forked, which the whole log will prove. Send this request only once per exchange,
+ * because a forged log would just be rejected again.
  */
 export function requestWholeLogs(scope: Scope, { refused }: DeltaResult): Uint8Array | null {
   const entries: LogEntry[] = [];

@@ -116,6 +116,7 @@ export function buildRecordView(
     if (fieldItems === undefined) byField.set(field, [each]);
     else fieldItems.push(each);
   }
+  // With `deleteWins`, a delete hides the record even if a concurrent write is live.
   if (!written || (deleted && terms.deleteWins === true)) return null;
   const fields = new Map<string, FieldView>();
   for (const [field, fieldItems] of byField) {

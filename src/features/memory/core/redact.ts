@@ -81,6 +81,7 @@ function findSpans(text: string, targetWords: readonly { word: string; folded: s
   const spans: Span[] = [];
   const add = (at: number, length: number): void => void spans.push([starts[at]!, ends[at + length - 1]!]);
   for (const { word, folded } of targetWords) {
+    // A word that normalizes to nothing, such as an invisible character, is matched in the original text.
     if (folded === '') for (const at of positions(text, word)) spans.push([at, at + word.length]);
     else for (const at of positions(plain, folded)) add(at, folded.length);
   }

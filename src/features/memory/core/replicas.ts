@@ -33,7 +33,8 @@ import type { PeerSync } from './peer-sync.ts';
 const COMPACTION_DELAY_MS: Millis = 20;
 const BARRIER_TIMEOUT_MS: Millis = 30_000;
 const COMPACTION_MIN = 1024; // a compaction starts only when this many operations are eligible
-// Operations per compaction, but at least one log's; small because the operations that remain are copied in one turn.
+// Operations per compaction, although it always covers at least one whole log. Kept small, because the operations that remain are
+// copied in a single turn.
 const COMPACTION_BATCH = 256;
 const COMPACTION_STEP = 400; // operations read per turn, in well under a millisecond
 const DAY: Millis = 86_400_000;
@@ -54,7 +55,8 @@ interface AnnouncedLog {
   /** How many syncs with the peer have ended since the announcement without delivering the operations. */
   barren: number;
 }
-// A peer is reported after this many syncs without the operations; the first may have ended before the peer had them.
+// A peer is reported as withholding after this many syncs without the announced operations. One is not enough, because it may
+// have ended before the peer had them.
 const EMPTY_SYNCS_MAX = 2;
 
 /** A problem with a peer or an author, reported to this host's operator. */
@@ -108,7 +110,10 @@ export class Replicas implements MemoryPart {
   readonly #evicted: Set<string> = new Set();
   readonly #host: string;
   #barrierCount = 0;
-  /** Whether the timer that announces heads has been started. */
+  /**
+   * A wait until enough replicas have synced with this host since the time `since`. `needed` and `of` are the required and the
+   * total number of replicas, both including this one. `hosts` has the peers that have synced so far.
+   */
   #isAnnouncing = false;
 
   constructor(scopes: ScopeRegistry, config: MemoryConfig, syncs: PeerSync, host: string) {
@@ -228,6 +233,7 @@ export class Replicas implements MemoryPart {
   ): void {
     const peers = this.#syncs.peersFor(scope);
     const all = peers.length + 1;
+    // `one` means one other replica besides this one.
     const needed = level === 'one' ? 2 : level === 'quorum' ? Math.floor(all / 2) + 1 : all;
     const hosts = new Set(peers.filter(isUpToDate));
     if (needed <= hosts.size + 1) return done(true, hosts.size + 1, all, turn);
@@ -271,6 +277,7 @@ export class Replicas implements MemoryPart {
     }
     this.#repairForks(name, turn);
     if (outcome === 'unequal') {
+      // `behind` means that the peer has compacted operations that this replica lacks.
       if (behind) this.#transfers.request(peer, name, turn);
       else this.#announceHeads([peer], name, turn);
       return;
@@ -361,8 +368,9 @@ export class Replicas implements MemoryPart {
 
   /**
    * Returns the peers that must have an operation before it is compacted. Peers that have been absent for longer than
-   * `evictAfter` are left out, but only if the remaining hosts are a majority. Exactly half is enough if that half includes the
-   * top-ranked host. Without this rule, both sides of a network partition could compact operations that the other side lacks.
+   * `evictAfter` are left out, but only if the remaining hosts are a majority. Otherwise both sides of a network partition could
+   * compact operations that the other side lacks. With exactly half, the side that has the first host in the order of `rankHosts`
+   * counts as the majority.
    */
   #requiredPeers(name: string, { now, out }: Turn): readonly string[] {
     const peers = this.#syncs.peersFor(name);
@@ -449,6 +457,7 @@ export class Replicas implements MemoryPart {
       const log = hex(from.raw(8));
       const length = from.varint();
       const key = `${peer} ${name} ${log}`;
+      // `declined` has the logs that this host has rejected itself, which the peer is therefore not withholding.
       if (from.failed || length <= this.#localLength(name, log) || scope.declined.has(log)) continue;
       const known = this.#announcedByPeers.get(key);
       if (known !== undefined || this.#announcedByPeers.size < HEADS_MAX) {

@@ -121,7 +121,10 @@ export class ScopeRegistry {
   /** The summaries as last stored. */
   readonly #summaries: Map<string, ScopeSummary> = new Map();
   readonly #watched: WatchedEntries = new WatchedEntries();
-  /** Pairs of key and agent that have already been passed to `#agentKeys`, which tracks the keys that each agent writes with. */
+  /**
+   * The pairs of signing key and agent that `#agentKeys` already has. `#agentKeys` tracks which keys each agent writes with, so
+   * that another host cannot write under that agent's name in the `universal` scope.
+   */
   readonly #knownAgentKeys: Set<string> = new Set();
   #stored: RecordSource;
   readonly #settings: Map<string, ScopeSettings> = new Map();
@@ -153,9 +156,10 @@ export class ScopeRegistry {
   }
 
   /**
-   * Restores the registry from the records of all tables except `log` and `entry`, which are read from `stored`. `cold` lists the
-   * dormant scopes. A scope is loaded now only if it cannot be lazy, has unfinished work or has no summary yet. Returns the
-   * watched memories.
+   * Restores the registry, and returns the watched memories. `records` has all tables except `log` and `engram`, which are read
+   * from `stored`. `cold` lists the dormant scopes.
+   *
+   * A scope is loaded now only if it cannot be lazy, has a recovery mark, or has a summary that is missing or says `isEager`.
    */
   load(records: Iterable<StoredRecord>, stored: RecordSource, cold: StoredScopes | null = null): readonly memory.EngramRecord[] {
     this.#stored = stored;
@@ -302,6 +306,7 @@ export class ScopeRegistry {
     }
     const lazy = this.#lazyScope(name);
     const { operations, bytes } = this.#options.quota;
+    // Use the whole scope if it is already loaded, or if this host has used up its quota there.
     if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes)
       return this.getForWrite(name, out);
     this.#appended.add(lazy);
@@ -383,6 +388,7 @@ export class ScopeRegistry {
       this.#dirty.add(scope);
     }
     for (const scope of this.#dirty) {
+      // Whether a payload has been erased (`stripped`) since its log was last stored.
       const erased = [...scope.scope.changed].some((log) => [...log.rewritten].some((each) => log.stripped.has(each)));
       scope.sign();
       const moved = scope.scope.changed.size > 0;
@@ -406,6 +412,7 @@ export class ScopeRegistry {
       else this.#withHeldOperations.delete(scope);
       all.push({ ...refreshed, scope, moved, whole });
     }
+    // A newly known key can change who is shown as the author of a universal memory, so derive those entries again.
     for (const name of this.#agentKeys.needsRecheck ? this.withPartitions(UNIVERSAL) : []) {
       const scope = this.#loadedScopes.get(name);
       if (scope === undefined) continue;
@@ -445,6 +452,7 @@ export class ScopeRegistry {
     const scope = this.#createReplica(name, null);
     const records = lazy.logs(scopeStorageKey(scope));
     const damaged = scope.load(records, lazy.mark, this.now);
+    // With the mark `all`, a snapshot merge may have replaced the scope, so any stored entry may be stale or obsolete.
     const isReplaced = lazy.mark === 'all' && damaged.length === 0;
     for (const entry of this.#storedEntries(scope, isReplaced)) {
       const { id, author, values } = entry;
@@ -462,8 +470,8 @@ export class ScopeRegistry {
     for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
     if (damaged.length > 0) deferred.measure('skein_memory_damaged_records_total', damaged.length);
     for (const log of scope.scope.logs) this.#indexLog(log, name);
-    // A log changes while loading if loading removes erased text from it. The store still has that text, and the host may stop
-    // before it rewrites the log, so such a scope must be loaded at the next start too. So must a damaged scope.
+    // `isEager` makes the next start load this scope too. That is needed if it is damaged, or if loading has removed erased text
+    // from a log. The store still has that text, and the host may stop before it rewrites the log.
     const isEager = damaged.length > 0 || scope.scope.changed.size > 0;
     this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager });
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
@@ -589,7 +597,7 @@ export class ScopeRegistry {
   }
 
   /**
-   * Creates an empty replica of a scope. A null `generation` means the stored one. `earlierTailLogs` is set only for a tail, and
+   * Creates an empty replica of a scope. A null `generation` means the stored one. `earlierTailLogs` is set only for a tail. It
    * is the number of logs that earlier tails used, so that the new log gets a different name.
    */
   #createReplica(name: string, generation: number | null, earlierTailLogs?: number): EntryScope {
@@ -607,6 +615,7 @@ export class ScopeRegistry {
       stepwise: true,
       epochSeed: epochSeed === undefined ? undefined : (epochSeed - (earlierTailLogs ?? 0)) >>> 0,
       folds,
+      // Instance scopes and tails are never compared with a peer, so their sketches get the minimum size.
       ...(isInstanceScope(name) || earlierTailLogs !== undefined ? { cells: 1 } : {}),
       ...(sealed ? { keys: this.groupKeysFor(name) } : {}),
       limit: ({ author, epoch }) => validOperationCount(hex(author), epoch, this.settings(name)),

@@ -28,7 +28,7 @@ import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, buildRecordVi
 export const LOGS_MAX = 1_000_000; // enough for 30,000 agents that restart daily for a month
 const DECLINED_MAX = 4096; // rejected logs that are remembered, so that a peer cannot exhaust RAM by inventing authors
 const OPERATIONS_PER_STEP = 128; // operations applied per step in stepwise mode: about half a millisecond
-// A sketch of this size decodes about 5,900 differing logs; beyond that, a plain list of all logs is no longer.
+// A sketch of this size decodes about 5,900 differing logs. With more differences, a plain list of all logs is sent instead.
 const CELLS = 8192;
 
 /** An operation's id, which is the same on every replica. */
@@ -256,6 +256,7 @@ export class Scope {
   #takeAfterCompaction(segment: Segment, log: Log, now: number, stored: boolean): TakeResult | null {
     const compactedCount = log.base - segment.from;
     if (compactedCount >= segment.count) return { ok: true, added: 0, forked: false };
+    // Only the offsets are needed, so the preceding timestamp is a placeholder that passes validation.
     const offsets = segmentOffsets(segment, { ms: 0, count: -1 }, compactedCount);
     if (offsets === null) return null;
     const { count, bytes } = segment;
@@ -297,7 +298,8 @@ export class Scope {
   /** Starts a refold, which rebuilds the state from the beginning of every log. */
   startRefold(): void {
     this.#refoldSteps = this.fold.refold();
-    // Queues nothing, but records that all readable entries must be derived again if the host crashes during the refold.
+    // This queues no record. It only sets the backlog's recovery mark, so that all entries are derived again if the host crashes
+    // during the refold.
     this.fold.backlog?.enqueueAll([]);
     if (this.options.stepwise !== true) this.refold(Infinity);
   }
@@ -306,7 +308,7 @@ export class Scope {
   takeFork(proof: Uint8Array, now: number): boolean {
     const claimed = claimedFork(proof);
     const known = this.log(claimed.name);
-    // Already frozen at or before that point.
+    // Ignore the proof if the log is already frozen at or before that point.
     if (known !== null && known.frozenAt !== null && known.frozenAt <= Math.max(claimed.at, known.agreedLength)) return false;
     const fork = checkFork(proof, this.hash, this.options.crypto);
     if (fork === null || (this.log(fork.name) === null && this.options.admits?.(fork.name) === false)) return false;
@@ -342,8 +344,8 @@ export class Scope {
   }
 
   /**
-   * Replaces the log's element in the sketch of heads. The element is the first half of the log's id (`low`), and a salted hash
-   * of the chain value at its signed length.
+   * Replaces the log's element in the sketch of heads. An element has two halves: `headLow` is the first half of the log's id,
+   * and `headHigh` is a salted hash of the chain value at its signed length. An empty log has no element.
    */
   updateHead(log: Log): void {
     if (log.headKnown) this.heads.remove(log.headLow, log.headHigh);
@@ -371,8 +373,8 @@ export class Scope {
   }
 
   /**
-   * Marks an erase operation's targets as `erasing` as soon as it arrives, before it is applied. A stripped operation without
-   * that mark blocks its log as `withheld`. If the erase operation comes later in the same log, it would never be applied.
+   * Marks an erase operation's targets as `erasing` as soon as it arrives, before it is applied. Without that mark, a stripped
+   * target counts as `withheld` and blocks its log. An erase operation further on in the same log would then never be applied.
    */
   #markEraseTargets(log: Log, sequence: number): void {
     const operation = this.#operation;
@@ -411,7 +413,8 @@ export class Scope {
   #advance(log: Log, now: number, maxOperations: number): HeldOperations['reason'] | null {
     const { clock } = this.options;
     const end = log.foldable;
-    // A log's timestamps increase, so if the last one is due, all are.
+    // `clock.receive` returns 0 unless the timestamp is too far in the future. A log's timestamps increase, so if the last one is
+    // due, all are.
     const areAllDue = log.folded < end && clock.receive(log.stamp(end - 1), now) === 0;
     for (const until = log.folded + maxOperations; log.folded < end;) {
       const sequence = log.folded;

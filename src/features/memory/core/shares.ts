@@ -27,7 +27,7 @@ const NOTICE_TIMER = 'given ';
 const OFFER_TTL_MS: Millis = 7 * 86_400_000;
 // How often an unconfirmed notice is sent again, because an undelivered message expires after a day at most.
 const NOTICE_EVERY: Millis = 12 * 3_600_000;
-/** Erasure notices and confirmations are sent as shares with these ids, which hosts of earlier releases ignore. */
+/** Special share ids that mark an erasure notice and its confirmation. Hosts of earlier releases ignore them. */
 const [ERASED, CONFIRMED] = ['erased', 'erasure-confirmed'];
 const OFFERS_MAX = 1024; // beyond this, the sender is told to retry later
 const OFFER_CHARS_MAX = 196_608; // below the size limit of a record
@@ -122,6 +122,7 @@ export class Shares implements MemoryPart {
       audience,
       subject: share,
       idempotencyKey: keyAt(turn.now),
+      // Revoke the previous notice if it is still undelivered, so that repeats do not pile up.
       ...(noticeAt === undefined ? {} : { revokes: keyAt(noticeAt) }),
     });
     this.#store({ ...sent, noticeAt: turn.now }, turn);

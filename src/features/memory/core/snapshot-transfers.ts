@@ -18,7 +18,8 @@ export const SNAPSHOT_TABLE = 'snapshot';
 const TICK: Millis = 2000; // the timer interval, and the shortest timeout for a part
 const WAIT_MAX: Millis = 16_000;
 const PEER_TIMEOUT_MS: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
-// Downloads before giving up; the parts do not fit together if the peer compacted or erased during the transfer.
+// How many downloads are tried. A download fails if the peer compacts or erases during it, because the parts then do not fit
+// together.
 const ATTEMPTS_MAX = 3;
 const MERGE_STEP = 400; // the work per turn, in units of one applied operation
 
@@ -206,7 +207,7 @@ export class SnapshotTransfers {
     upload.askedAt = incoming.now;
     upload.steps += 1;
     if (bytes.length > 0) upload.bytes = part * PART_BYTES + bytes.length;
-    // `of` is the number of parts, which is known only at the last part; until then, report that one more follows.
+    // `of` is the number of parts. It is known only at the last part, so until then claim that exactly one more follows.
     const of = part + (last ? 1 : 2);
     const data = { scope: name, part, of, bytes: base64(bytes) };
     incoming.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
@@ -246,6 +247,7 @@ export class SnapshotTransfers {
       out.timer(`${this.#timer}/merge/${name}`, now);
       return null;
     }
+    // Store the part for resuming, unless there is a gap before it or a memory has been erased since the download began.
     if (download.stored === part && download.erasures === this.#erasureCount(name)) {
       out.put(SNAPSHOT_TABLE, partKey(name, part), { scope: name, peer, part, bytes } satisfies StoredPart);
       download.stored += 1;
@@ -267,7 +269,7 @@ export class SnapshotTransfers {
     for (const [name, download] of this.#downloads) {
       const { request, merge } = download;
       if (request === null) continue;
-      // During the merge, requesting a part beyond the end tells the peer that this host is still working.
+      // During the merge, request a part beyond the end as a keep-alive, so that the peer knows that this host is still working.
       if (merge !== null) this.#requestPart(name, download, turn);
       else if (now - request.heardAt >= 2 * PEER_TIMEOUT_MS) pause(download);
       else if (now - request.askedAt >= request.wait) {

@@ -82,8 +82,8 @@ function* encodePieces(scope: Scope): Generator<Uint8Array, void> {
 }
 
 /**
- * Decodes a snapshot, or returns null if the parts do not form one. Yields the cost of each step. `resumed` means that the parts
- * came from several transfers, which makes the checksum mandatory. Otherwise it may be absent, because older peers send none.
+ * Decodes a snapshot, or returns null if the parts do not form one. Yields the cost of each step. Older peers send no checksum,
+ * so it is optional, unless the parts came from several transfers (`resumed`).
  */
 export function* readSnapshot(
   parts: readonly Uint8Array[],
@@ -119,9 +119,11 @@ export interface Merged {
 }
 
 /**
- * Merges the replica's current scope (`older`) and a snapshot (`compactedLogs`) into the empty scope `into`. It verifies the
- * snapshot's logs, merges each with the local log of the same name, adds the local compacted logs that the snapshot lacks, folds
- * them all, and finally copies the uncompacted operations of `older`.
+ * Merges the replica's current scope (`older`) and a snapshot (`compactedLogs`) into the empty scope `into`:
+ * 1. Verifies the snapshot's logs.
+ * 2. Merges each with the local log of the same name.
+ * 3. Adds the local compacted logs that the snapshot lacks, and folds them all.
+ * 4. Copies the uncompacted operations of `older`.
  *
  * `older` may be written between steps, but not compacted. If the outcome is `merged`, `into` is complete at the moment of
  * return. Each call of `store` saves one changed log of `into`.

@@ -65,6 +65,7 @@ const CELLS_FIRST = 16;
 // The number of requested cells doubles up to this count. Beyond it, the number grows by a fifth, because surplus cells would
 // cost more than another round trip.
 const CELLS_DOUBLED = 512;
+/** The approximate size of one log's entry in a frontier. */
 const FRONTIER_ENTRY_BYTES = 14;
 const STATE_CELLS = 1024; // decodes about 700 differing records; with more, all logs are requested
 const AUDIT_EVERY = 8; // one in this many syncs audits the states
@@ -142,9 +143,12 @@ interface Exchange {
   whole: Uint8Array | null;
   /** Whether `whole` has been sent. It is sent only once. */
   askedWhole: boolean;
-  /** Whether an audit has found different record states during this exchange. */
+  /** Whether an audit has found different record states during this exchange. If they differ again, the exchange fails. */
   audited: boolean;
-  /** Whether this side must send its `states` once its own request is answered, so that the peer can request data too. */
+  /**
+   * Whether the peer gets a turn to request data in an audit. If so, this side sends its `states` once its own request is
+   * answered.
+   */
   turns: boolean;
   /** Whether another sync was requested during this exchange. If so, a new exchange starts when this one ends. */
   once: boolean;
@@ -316,6 +320,7 @@ export class SyncSession {
     if (type === 'request' || type === 'response' || type === 'fragment') exchange.heardAt = now;
     switch (type) {
       case 'heads': {
+        // The message starts with the index of its first cell. Index 0 begins a new comparison.
         const before = reader.varint() * RIBLT_CELL_BYTES;
         exchange.cells = concat(exchange.cells.subarray(0, before), reader.rest());
         if (before === 0) {
@@ -343,6 +348,7 @@ export class SyncSession {
       case 'response':
         return this.#onResponse(name, scope, exchange, reader, now);
       case 'ack':
+        // Ignore an `ack` that does not answer the heads last sent.
         if (exchange.head === null || !equalBytes(reader.raw(ECHO_BYTES), exchange.head)) {
           if (known === undefined) this.#exchanges.delete(name);
           return null;
@@ -351,6 +357,7 @@ export class SyncSession {
         return null;
       case 'states': {
         const cells = reader.rest();
+        // If the states are equal, or this side is still rebuilding its state (`refolding`), go back to comparing heads.
         if (scope.refolding || equalBytes(cells.subarray(0, RIBLT_CELL_BYTES), scope.fold.sketch.encode(1))) {
           this.#sendHeads(name, scope, exchange);
           return null;
@@ -452,8 +459,8 @@ export class SyncSession {
     if ((flags & LAST) === 0) return null;
     const isDuplicated = exchange.unanswered > 1;
     exchange.unanswered = 0; // reset instead of decremented, because a response may have been lost
-    // Ignore `COMPACTED` for whole-log and audit requests, which ask for operations that this side already has. Also ignore it in
-    // a late response from an earlier exchange.
+    // `COMPACTED` normally means that this side needs a snapshot. It does not after a whole-log or audit request, which asks for
+    // operations that this side already has. Nor does it in a late response from an earlier exchange (`requests` is 0).
     exchange.behind ||= (flags & COMPACTED) !== 0 && !exchange.askedWhole && !exchange.audited && exchange.requests > 0;
     if (exchange.whole !== null && !exchange.askedWhole) {
       exchange.askedWhole = true;
@@ -461,6 +468,7 @@ export class SyncSession {
       return null;
     }
     exchange.barren = exchange.received === exchange.before && !applied.forked;
+    // The peer could not supply the missing payloads, so do not ask it again.
     if (exchange.audited && exchange.barren) this.#lacksPayloads.add(name);
     const payloadRequest = exchange.audited ? this.#missingPayloadRequest(name, scope) : null;
     if (payloadRequest !== null) {
@@ -494,7 +502,10 @@ export class SyncSession {
     this.#conclude(name, exchange, equal);
   }
 
-  /** Ends the exchange, unless the `ack` carries an audit cell that reveals different record states for the first time. */
+  /**
+   * Ends the exchange, unless the `ack` carries an audit cell that differs from the local one. The first such difference starts a
+   * repair, and a second one ends the exchange as `unequal`.
+   */
   #onAck(name: string, scope: Scope, exchange: Exchange, reader: ByteReader): void {
     const equal = reader.byte() === 1;
     const state = reader.rest();

@@ -2,8 +2,10 @@
  * The part of the memory actor that collects evidence about which authors are reliable, and computes each reader's trust in them
  * for ranking search results.
  *
- * The evidence consists of two kinds of ordinary memories. A verdict is one agent's verification that another agent's memory (the
- * claim) is true or false. A vouch states directly how much one agent trusts another.
+ * The evidence consists of two kinds of ordinary memories:
+ * - A *verdict* says that one agent has checked another agent's memory, the *claim*, and found it true or false. Both words
+ * differ here from their meaning in runs.
+ * - A *vouch* states directly how much one agent trusts another.
  *
  * A verdict counts only if its claim is or was in the same scope, and was written by the author that the verdict names. Otherwise
  * an agent could damage another's reputation with invented claims.
@@ -50,8 +52,8 @@ export class TrustEvidence implements MemoryPart {
   readonly #claimByVerdict: LargeMap<string, string> = new LargeMap();
   readonly #vouches: Map<string, Vouch> = new Map();
   /**
-   * Cached results of `tableFor`, by reader. Each is valid until the evidence changes, or until the end of the current time
-   * bucket, the interval in which evidence ages.
+   * Cached results of `tableFor`, by reader. Each is valid until the evidence changes or the current time bucket ends. Evidence
+   * loses weight with age, one bucket at a time.
    */
   readonly #tables: Map<string, { readonly until: Millis; readonly table: Readonly<Record<string, number>> }> = new Map();
 
@@ -76,9 +78,10 @@ export class TrustEvidence implements MemoryPart {
       // A `control/` scope holds a federation's members and trust rules, on which the cached tables depend.
       if (scope.startsWith('control/')) this.#tables.clear();
       this.#removeEvidence(id);
-      // Evidence is a fact of the form subject, relation, object. A vouch has the trusted agent as its subject and the trust as
-      // its object. A verdict has the claim's author as its subject and the claim's id as its object. Archived evidence still
-      // counts, because any writer may archive a memory.
+      // Evidence is stored as a fact with a subject, a relation and an object:
+      // - a vouch: the trusted agent, `TRUST_VOUCH`, and the trust;
+      // - a verdict: the claim's author, whether the claim holds, and the claim's id.
+      // Archived evidence still counts, because any writer may archive a memory.
       if (subject === null || object === null) continue;
       if (relation === TRUST_VOUCH) {
         const trust = Math.min(1000, Math.max(0, Math.trunc(Number(object)) || 0));

@@ -31,7 +31,7 @@ import type { Scope } from './scope.ts';
 import type { FieldKind } from './scope-terms.ts';
 import { readValue, skipValue, type Value, valueProblem, writeValue } from './value-codec.ts';
 
-/** The range of random epochs. It lies above the epochs that are Unix times, with a margin on both sides. */
+/** The range of random epochs. It lies above the other kind of epoch, Unix times in seconds, with a margin on both sides. */
 const RANDOM_EPOCHS = { from: 2 ** 31 + 2 ** 24, count: 2 ** 31 - 2 ** 25 };
 const LOG_BYTES_MAX = 65_536; // keeps work on a whole log, such as rewriting it, to about half a millisecond
 // A whole log may be sent as one signed segment, and every peer accepts 2,048 operations per segment.
@@ -70,8 +70,8 @@ export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWr
 
 /**
  * Opens a writer in an epoch that no other holder of these keys uses. A copied state directory has the same keys, logs and clock
- * as its original, so only randomness can keep their epochs apart. Epochs therefore count down from the scope's random
- * `epochSeed`. Without a seed, they count up from the current time.
+ * as its original, so only randomness can keep their epochs apart. The epoch is therefore the first unused one, counting down
+ * from the scope's random `epochSeed`. Without a seed, it counts up from the current time.
  */
 export function nextWriter(scope: Scope, keys: KeyPair, now: number): ScopeWriter {
   const used = new Set<number>();
@@ -124,8 +124,6 @@ export class ScopeWriter {
   }
 
   create(changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
-    // Validates and encodes the changes, finds the live items that they supersede, and appends the operation. A null `record`
-    // creates a new record. `sources` are the dots that the write derives from.
     return this.#write('set', null, changes, now, sources);
   }
 
@@ -147,8 +145,6 @@ export class ScopeWriter {
     writeValue(this.#payload, archived);
     const masks = new Map<LocalDot, number>();
     for (const each of this.#liveItems(record, 1 << FIELD_ARCHIVED)) supersede(masks, each);
-    // Writes the operation, whose values are already in `#payload`, to the log, and applies it locally. If the log has `keys`,
-    // the payload is encrypted (`sealed`).
     return this.#append('archive', record, masks, [], [FIELD_ARCHIVED], [ACTIONS.set], now);
   }
 
@@ -173,6 +169,10 @@ export class ScopeWriter {
     this.#scope.updateHead(this.#log);
   }
 
+  /**
+   * Validates and encodes the changes, finds the live items that they supersede, and appends the operation. A null `record`
+   * creates a new record. `sources` are the dots that the write derives from.
+   */
   #write(
     kind: Kind,
     record: LocalDot | null,
@@ -184,6 +184,7 @@ export class ScopeWriter {
       return writeError('bounds', `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`);
     }
     if (sources.length > SOURCES_MAX) return writeError('bounds', `an operation names at most ${SOURCES_MAX} sources`);
+    // Counters and sets need the values of the live items, while a plain `set` does not.
     const withValues = changes.some((each) => !('set' in each));
     if (record !== null && !this.#isLive(record)) return noRecord;
     const live = record === null ? [] : this.#liveItems(record, this.#touchedFields(changes), withValues);
@@ -209,8 +210,8 @@ export class ScopeWriter {
       if (action === ACTIONS.set) {
         for (const each of live) if (each.field === number && each.action === action) supersede(masks, each);
       } else if (action === ACTIONS.count) {
-        // For a counter, store the sum of the change and this log's previous count, and supersede that count. Counts from other
-        // logs are left alone, because two logs that both continued from the same count would include it twice.
+        // A counter's value is the sum of one running total per log. Replace this log's total with the new one, and leave those
+        // of other logs alone. If two logs both continued from the same total, it would be counted twice.
         const own = live.find((each) => each.field === number && this.#isOwn(each.dot) && each.action === action);
         if (own !== undefined) {
           supersede(masks, own);
@@ -241,6 +242,10 @@ export class ScopeWriter {
     return this.#append(kind, record, masks, sources, fields, actions, now);
   }
 
+  /**
+   * Writes the operation to the log and applies it locally. Its values must already be in `#payload`. If the log has `keys`, the
+   * payload is encrypted (`sealed`).
+   */
   #append(
     kind: Kind,
     record: LocalDot | null,
@@ -254,7 +259,7 @@ export class ScopeWriter {
     if (masks.size > SUPERSEDES_MAX) return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
     if (log.frozenAt !== null)
       return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
-    // If some operations of this log may not be applied, its author has been revoked.
+    // If this log has operations that cannot be applied, its author has been revoked.
     if (Math.min(log.folded, log.foldable) < log.length)
       return writeError('frozen', 'this author was revoked and can no longer write to the scope');
     if (log.keys?.mayWrite === false)

@@ -7,7 +7,7 @@ import { errorMessage } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
-/** Both models have 23 million parameters and the Apache licence, and answer within a second on two cores. */
+/** The default models. Each has 23 million parameters and the Apache licence, and answers within a second on two cores. */
 const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'Xenova/ms-marco-MiniLM-L-6-v2' } as const;
 export const RERANK_MS = 9000; // together with the longest wait for embeddings, this stays below a recall's 30 s timeout
 const IDLE_MS = 600_000;

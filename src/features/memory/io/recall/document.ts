@@ -10,8 +10,8 @@ import { extractTerms } from './terms.ts';
 type MemoryRecord = memory.EngramRecord;
 
 /**
- * Term frequency thresholds. The index stores no exact counts. For each threshold that a term reaches in a memory, it stores a
- * `frequencyToken`.
+ * Term frequency thresholds. The index stores no exact counts, but ranking needs an estimate. So for each threshold that a term
+ * reaches in a memory, the index stores a `frequencyToken`.
  */
 export const FREQUENCIES: readonly number[] = [2, 3, 4, 6, 10];
 /** The prefix that marks a term as a topic: one that comes from the memory's author, subject or `LABEL`. */
@@ -25,6 +25,7 @@ export interface Document {
   readonly length: number;
 }
 
+/** All text of a memory that can be searched. `values` are the competing texts of a memory with a conflict. */
 export function searchableText({ text, subject, relation, object, tags, events, values }: MemoryRecord): string {
   const others = values.filter((value) => value !== text);
   return [text, subject, relation, object, ...tags, ...events.map((each) => each.text), ...others].filter(Boolean).join('\n');
@@ -49,8 +50,9 @@ export function frequencyToken(term: string, count: number): string {
 }
 
 /**
- * Returns a key that is equal for the memories of one conversation, or null if the memory is not part of a conversation. A memory
- * is part of a conversation if it has a `conversation:` tag, has the type `episodic`, or starts with a speaker's name.
+ * Returns a key that is equal for the memories of one conversation, or null if the memory belongs to none.
+ * - A `conversation:` tag is the key.
+ * - Without one, an episode or a text that starts with a speaker's name is grouped with the memories that have the same tags.
  */
 export function conversationKey({ text, type, tags }: MemoryRecord): string | null {
   const declared = tags.find((tag) => tag.startsWith('conversation:'));

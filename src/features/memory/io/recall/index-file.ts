@@ -72,7 +72,10 @@ export function matchAll(tokens: readonly string[]): string {
 export class IndexFile {
   readonly #database: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
-  /** A cache for `longTerms`. `all` holds the terms that were appended to `text` after it was loaded. */
+  /**
+   * A cache for `longTerms`. `all` holds the terms that were appended to `text` after it was loaded, so that none is appended
+   * twice.
+   */
   #longTerms: { readonly all: Set<string>; text: string } | null = null;
 
   /**
@@ -165,6 +168,7 @@ export class IndexFile {
 
   /** One page of the entries of these scopes, most recently changed first. */
   newest(scopes: readonly string[], match: string | null, after: Entry | null, limit: number): readonly Entry[] {
+    // The unary `+` keeps SQLite from looking rows up by id, so that it walks the index `newest` in order.
     const matching = match === null ? '' : 'AND +row IN (SELECT rowid FROM words WHERE words MATCH ?)';
     return this.#entries(
       `${SELECT_ENTRY} entry INDEXED BY newest WHERE (changed, row) < (?, ?) AND scope IN (SELECT id FROM scope WHERE name IN ${JSON_LIST})

@@ -30,7 +30,10 @@ const KANA_GRAMMAR = /^(?:\p{sc=Hira}|っ.|.{0,2}(?:ます|ました|ません|�
 /** Stop words that are names when written in capitals, such as `US` and `IT`. */
 const ACRONYM = /^(?:US|IT|WHO|AM|DES|LA|UN|EST|ET|AS)$/;
 const KOREAN_PARTICLE = /(?<=.)(?:에서|에게|한테|으로|부터|까지|처럼|보다|이랑|[은는이가을를의에로와과도만랑])[은는도만의]?$/;
-/** Endings that complete a prefix query. The prefix may end inside a suffix that stemming has removed from the indexed term. */
+/**
+ * Endings that are appended to a prefix query to guess the whole word. The index has only stems, so a prefix that reaches into a
+ * removed suffix would otherwise match nothing.
+ */
 const ENDINGS = ['', 'e', 'd', 'g', 'n', 't', 'y', 'ed', 'ng', 'on', 'nt', 'ing', 'ion', 'ent', 'tion'];
 
 /** One way in which a keyword can occur in a memory, such as an alternative spelling. */
@@ -116,7 +119,8 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   if (ACRONYM.test(text)) return { ...whole, isAcronym: true };
   if (parts.length > 0) {
     const spelledOut = { match: matchAll(parts.map(toIndexTerm)), weight: 0.6 };
-    // Do not search for the parts separately: `utf8` should not match every memory that has an 8.
+    // For a word with a number, such as `utf8`, do not search for each part on its own: that would match every memory that has an
+    // 8.
     if (parts.length === 2 && parts.some((part) => /^\d/.test(part))) {
       return { ...whole, fallback: [{ text: whole.text, forms: [spelledOut] }] };
     }
@@ -188,8 +192,9 @@ function koreanKeyword(word: string): Keyword {
     const text = bare.slice(0, length);
     shorter = [{ text, forms: [{ match: substringMatch(text), weight: 0.8 }], fallback: shorter }];
   }
+  // In a long word, the last two syllables are a further fallback.
   const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substringMatch(bare.slice(-2)), weight: 0.5 }] }];
-  // These syllables end a verb. The end of a verb is only grammar, so it is not used as a fallback.
+  // A word that ends in one of these syllables is a verb. Its ending is only grammar, so `rest` is not used.
   const isVerb = /[다요까]$/.test(bare);
   return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isVerb ? shorter : [...shorter, ...rest] };
 }

@@ -9,11 +9,12 @@ import { isStopWord, type Keyword, parseKeywords, plainKeyword } from './keyword
 import { type Period, findPeriod } from './periods.ts';
 import { toIndexTerm } from './terms.ts';
 
+/** BM25's term frequency saturation `k1`. */
 const K1 = 1.2;
 /**
- * BM25's length normalization `b`. It moves from `B_SHORT` to `B_LONG` as the average memory grows from `SHORT_TERMS` to
- * `LONG_TERMS` terms. Among short memories, a longer memory usually has more information. Among documents, a longer one is more
- * often just wordy, as the usual value of 0.75 assumes.
+ * BM25's length normalization `b`, which penalizes long texts. It moves from `B_SHORT` to `B_LONG` as the average memory grows
+ * from `SHORT_TERMS` to `LONG_TERMS` terms. Among short memories, a longer one usually has more information, so the penalty is
+ * mild. Among documents, it is more often just wordy, as the usual value of 0.75 assumes.
  */
 const [B_SHORT, B_LONG] = [0.4, 0.75];
 const [SHORT_TERMS, LONG_TERMS] = [40, 120];
@@ -49,7 +50,7 @@ export interface Matches {
   /** The rarity of a keyword that no memory has. */
   readonly rarityMax: number;
   /**
-   * For each keyword that is a topic, the rows that have it as one. A memory's topics are its author's name, its subject, and a
+   * One list of rows for each keyword that is a topic of some memory. A memory's topics are its author's name, its subject, and a
    * leading label such as `postgres:`.
    */
   readonly topics: readonly (readonly number[])[];
@@ -128,9 +129,12 @@ class Lookup {
   }
 
   /**
-   * Returns the matches for one keyword. It tries the keyword's spellings (`forms`) and the compound words that contain it. If
-   * those match nothing, it tries the keyword's fallbacks, and finally the parts of the keyword itself. Compounds are considered
-   * only if `isExpanded` is set.
+   * Returns the matches for one keyword, from the first of these that finds any:
+   * 1. Its spellings (`forms`), and the compound words that contain it.
+   * 2. Its `fallback` keywords.
+   * 3. Its parts, if it is a compound word itself.
+   *
+   * Compound words are considered only if `isExpanded` is set.
    */
   #find(keyword: Keyword, isExpanded: boolean, weight: number): readonly Match[] {
     const { text, word, forms, fallback = [], isPhrase = false } = keyword;

@@ -13,8 +13,8 @@ import { type Entry, type IndexFile, rowSerial } from './index-file.ts';
 import { type Match, type Matches, findRow } from './matches.ts';
 
 /**
- * Pairs of a neighbour's distance in the author's log and the share of its keyword score that a memory inherits. Earlier
- * neighbours weigh more, because a reply follows its topic.
+ * Pairs of `[distance, share]`. The distance is the neighbour's offset in the author's log, and the share is how much of the
+ * neighbour's keyword score a memory inherits. Earlier neighbours weigh more, because a reply follows its topic.
  */
 const NEIGHBOURS = [
   [-1, 0.7],
@@ -99,8 +99,8 @@ export class Ranking {
         for (const entry of this.#file.entriesAt(rows)) add(entry);
       }
       const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
-      // Add the neighbours to the batch only when no complete match is left for a later batch. Otherwise a neighbour with a
-      // partial match could be yielded before a complete match.
+      // Add the neighbours to this batch, but only if no complete match (one with all keywords) is left for a later batch.
+      // Otherwise a neighbour with a partial match could be yielded before it.
       if (this.#requiredCount > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
         this.#loadNeighbours(best());
         for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
@@ -150,6 +150,7 @@ export class Ranking {
     for (const { rows, scores } of this.#rarest) {
       const at = (row: number): number => scores[findRow(rows, row)] ?? 0;
       const inherited = Math.max(...neighbours.map(([{ row }, share]) => share * at(row)));
+      // The inherited score counts as far as it exceeds the memory's own score for that keyword.
       sum += Math.max(inherited - at(entry.row), MIN_INHERITED_FRACTION * inherited);
     }
     return sum;

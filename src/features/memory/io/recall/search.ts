@@ -20,7 +20,7 @@ import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
 
 const RESULTS_MAX = 100;
 const READ_MAX = 5000; // the most records read while looking for results that pass the filters
-const TIED_MAX = 64; // results that tie with the last one are kept up to this total, and then ordered by confidence
+const TIED_MAX = 64; // the most results to keep when several tie with the last one; confidence then decides their order
 const FUSED_MIN = 30; // at least this many keyword matches are merged with the semantic ranking
 const LINKED_MAX = 200;
 const NEWEST_PAGE = 128;

@@ -47,8 +47,8 @@ export class Selection {
       }
       const excluded = this.#exclusion(record);
       const assertion = this.#assertion(record);
-      // Each author counts once, with their most confident duplicate. A duplicate that a filter excludes still counts, unless it
-      // is archived.
+      // Each author counts once, with their most confident duplicate. A duplicate that a filter excludes still adds confidence,
+      // unless it is archived.
       const addsConfidence = !record.archived || excluded === null;
       if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1))
         assertions.set(assertion.author, assertion);

@@ -14,6 +14,7 @@ const CACHED_MAX = 20_000;
 /** Scripts in which spaces do not separate words, or do not separate a word from its particles. */
 const UNSPACED = String.raw`[[\p{sc=Han}\p{sc=Hira}\p{sc=Kana}ー\p{sc=Hang}\p{sc=Thai}\p{sc=Laoo}\p{sc=Khmr}\p{sc=Mymr}]--\p{P}]`;
 const LETTER = String.raw`[[\p{L}\p{N}\p{M}\p{Co}]--${UNSPACED}]`;
+/** Matches a run of unspaced script (captured), a word with inner punctuation and an optional `++` or `#`, or an emoji. */
 const CHUNK = new RegExp(
   String.raw`(${UNSPACED}+)|${LETTER}+(?:(?:[.'’\-]|_+)${LETTER}+)*(?:\+\+|(?<=\b[A-Za-z])#)?|\p{Extended_Pictographic}`,
   'gv',
@@ -114,8 +115,8 @@ function normalized(text: string): string {
 }
 
 /**
- * Returns the character pairs of unspaced text. The last character starts no pair, so it is added alone, which lets a prefix
- * search find any single character. For Korean, the first syllable is added instead.
+ * Returns the character pairs of unspaced text, plus its last character. Every character then starts a term, so a prefix search
+ * finds any single one. For Korean, the first syllable is added instead of the last.
  */
 function unspacedTerms(run: string): readonly string[] {
   const characters = Array.from(run);
@@ -144,6 +145,7 @@ function withShorterVersions(form: string): readonly string[] {
 function identifierParts(word: string): readonly string[] {
   if (/^.[+#]/.test(word)) return []; // C++ must not match C
   const name = word.replace(/(?:\+\+|#)$/, '');
+  // A name with three or more separate numbers and no underscore is taken for a hash, whose parts mean nothing.
   const isHash = !name.includes('_') && name.split(/\d[\d.]*/).length > 3;
   if (isHash || name.length > IDENTIFIER_CHARS_MAX) return [];
   const parts = (name.match(PIECE) ?? []).map(foldWord);

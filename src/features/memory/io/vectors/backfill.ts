@@ -103,6 +103,7 @@ export class Backfill {
     }
   }
 
+  /** Whether chunks are queued, or the stored vectors come from a model with another name. */
   #hasWork(file: VectorFile): boolean {
     return file.pending(1).length > 0 || (file.model !== null && file.model.name !== this.#embedder.name);
   }

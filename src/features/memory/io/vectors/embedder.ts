@@ -106,6 +106,7 @@ export class Embedder {
     const vectors = await this.#attempt(texts, prefix, signal);
     if (vectors !== null) return vectors;
     await this.#probe(PROBE, signal); // throws if the provider also fails on a harmless text
+    // The provider works, so the texts or the size of the batch caused the failure.
     if (texts.length === 1) return [await this.#embedRejected(texts[0]!, prefix, signal)];
     const rejections = this.#rejections;
     const halves = await inHalves();

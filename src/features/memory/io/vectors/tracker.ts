@@ -67,7 +67,8 @@ export class VectorTracker implements Follower {
     const isKnown = position === this.#position;
     this.#position = position;
     if (this.#state === 'starting' && this.#changes.size === 0) this.#openedAt = position;
-    // The store was reloaded at an unknown position, so a commit that seemed to fail was stored.
+    // The store was reloaded at a position that was never reported. A commit that seemed to fail was stored, and its changes were
+    // missed.
     else if (!isKnown) this.#invalidate();
   }
 

@@ -15,8 +15,8 @@ import type { Fingerprint } from './embedder.ts';
 import { fromBytes, toBytes, type Vector } from './vector.ts';
 
 /**
- * The name of the key that encrypts vectors. A memory's key file (`SegmentKeys`) has one rotatable key for each such *segment* of
- * its data. Only `purgeVectors` may rotate this one.
+ * The name of the key that encrypts vectors. A memory's key file (`SegmentKeys`) divides its data into *segments*, each with a
+ * key that can be rotated on its own. Only `purgeVectors` may rotate this one.
  */
 export const VECTOR_SEGMENT = 'vectors';
 
