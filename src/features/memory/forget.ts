@@ -75,7 +75,8 @@ export async function forgetMemories(
   const stillExists = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
   const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(stillExists).map((each) => [each.id, each]));
   const erasedTexts = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
-  // Also remove the text from memories that have only been proposed.
+  // Also delete the memories with this text that coding agents have proposed during a run. They would be learned again when the
+  // change lands.
   await removeProposals(eraser.home, textMatcher([...erasedTexts.values()]));
   const pending = await pendingWithText(eraser, erasedTexts);
   const sameTextIds = idsWithText(records, [...erasedTexts.values()]);

@@ -186,8 +186,8 @@ export class Erasures {
   }
 
   /**
-   * Handles a memory that was deleted. If the erasure came from elsewhere, such as a peer, this schedules the erasure of its
-   * remaining text and its copies.
+   * Handles a memory that was deleted. If it was erased, and this host has not dealt with that yet, this schedules the erasure of
+   * its remaining text and its copies. That is the case when a peer erased it.
    */
   #onDeleted(id: string, turn: Turn): void {
     const scope = this.#scopes.findByEntryId(id);

@@ -28,7 +28,7 @@ import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, buildRecordVi
 export const LOGS_MAX = 1_000_000; // enough for 30,000 agents that restart daily for a month
 const DECLINED_MAX = 4096; // rejected logs that are remembered, so that a peer cannot exhaust RAM by inventing authors
 const OPERATIONS_PER_STEP = 128; // operations applied per step in stepwise mode: about half a millisecond
-// A sketch of this size decodes about 5,900 differing logs. With more differences, a plain list of all logs is sent instead.
+// A sketch of this size decodes about 5,900 differing logs. A larger one would save nothing over a plain list of all logs.
 const CELLS = 8192;
 
 /** An operation's id, which is the same on every replica. */
